@@ -392,8 +392,9 @@ int access_begin(struct cli *cli, const char *resource, bool connects, struct ac
     return code;
 }
 
-/* Completes or cancels the grant. Its state may change concurrently, so try both calls, and then the first again. */
-static void release_grant(const struct access *access)
+/* Completes or cancels the grant. Its state may change concurrently, so try both calls, and then the first again.
+ * Returns false if the grant may still be live. */
+static bool release_grant(const struct access *access)
 {
     const struct lapse_end_args args = {.grant_id = access->grant_id, .reason = "the command has exited"};
     struct lapse_mutation done;
@@ -408,19 +409,22 @@ static void release_grant(const struct access *access)
     else if (result.code != LAPSE_FAILED_PRECONDITION)
         fprintf(stderr, "lapse: cannot release grant %s, so it stays active until its deadline: %s\n", access->grant_id,
                 error.message);
+    return lapse_is_ok(result) || result.code == LAPSE_FAILED_PRECONDITION;
 }
 
-/* Releases the grant unless another command uses it. Without a lock file, the command that requested it releases it. */
-static void leave_grant(struct access *access)
+/* Releases the grant unless another command uses it. Without a lock file, the command that requested it releases it.
+ * Returns false if the release failed. */
+static bool leave_grant(struct access *access)
 {
-    bool was_alone = access->lock == 0;
+    bool was_alone = access->lock == 0, is_ok = true;
     if (was_alone ? access->is_own : shared_grant_leave(access->grant_id, &access->lock))
-        release_grant(access);
+        is_ok = release_grant(access);
     else if (access->is_own)
         fprintf(stderr,
                 "lapse: another of your commands is using grant %s, which is released when that command exits\n",
                 access->grant_id);
     shared_grant_close(&access->lock);
+    return is_ok;
 }
 
 /* The kernel released the lock of the killed supervisor, so the lock is acquired again. */
@@ -432,14 +436,15 @@ void access_end_for_supervisor(struct access *access)
         (void)shared_grant_join(access->grant_id, false, &access->lock);
     if ((!access->is_own && !had_lock) || cli_connect(access->cli) != CLI_OK)
         return;
-    leave_grant(access);
+    (void)leave_grant(access); /* The exit code already reports the signal. */
     cli_disconnect(access->cli);
 }
 
-void access_end(struct access *access)
+int access_end(struct access *access, int code)
 {
-    leave_grant(access);
+    const bool has_left = leave_grant(access);
     lapse_watch_stop(access->watch);
     cli_disconnect(access->cli);
     cli_list_free(access->actions, access->n_actions);
+    return code == CLI_OK && !has_left ? CLI_INCOMPLETE : code;
 }

@@ -42,8 +42,8 @@ bool access_holds(struct access *access);
 void access_interrupt(void);
 
 /* Releases the grant that this command requested or inherited from an earlier command, unless another command still
- * uses it. */
-void access_end(struct access *access);
+ * uses it. Returns the command's exit code: `code`, or CLI_INCOMPLETE if `code` is CLI_OK and the release failed. */
+int access_end(struct access *access, int code);
 /* Like access_end, but runs in the foreground process, with its own client, after the supervisor was killed. */
 void access_end_for_supervisor(struct access *access);
 

@@ -248,16 +248,17 @@ static void print_backup(struct cli *cli, const struct backup *backup)
                 whole->live_grants == 1 ? "" : "s", whole->size, backup->path);
 }
 
-/* Confirms the backup to a node. The backup is valid even if this fails. */
-static void confirm_backup(struct cli *cli, const struct backup *backup)
+/* Confirms the backup to a node, and returns an exit code. The backup is valid even if this fails. */
+static int confirm_backup(struct cli *cli, const struct backup *backup)
 {
     const struct lapse_confirm_backup_args args = {backup->whole.time_ms};
     struct lapse_backup_confirmation confirmation;
     struct lapse_error error;
-    if (!lapse_is_ok(lapse_confirm_backup(cli->client, &args, cli->timeout_ms, &confirmation, &error)))
-        fprintf(stderr,
-                "lapse: no node could record the backup, so lapse_last_backup_timestamp_seconds is unchanged: %s\n",
-                error.message);
+    if (lapse_is_ok(lapse_confirm_backup(cli->client, &args, cli->timeout_ms, &confirmation, &error)))
+        return CLI_OK;
+    fprintf(stderr, "lapse: no node could record the backup, so lapse_last_backup_timestamp_seconds is unchanged: %s\n",
+            error.message);
+    return CLI_INCOMPLETE;
 }
 
 static bool set_paths(struct backup *backup, const char *operand)
@@ -293,10 +294,10 @@ static int cmd_backup(struct cli *cli)
     }
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    if (!backup.to_stdout)
-        confirm_backup(cli, &backup);
+    const int confirmed = backup.to_stdout ? CLI_OK : confirm_backup(cli, &backup);
     print_backup(cli, &backup);
-    return cli_given(cli, "keep") ? remove_oldest(cli->operands[0], cli_number(cli, "keep")) : CLI_OK;
+    const int removed = cli_given(cli, "keep") ? remove_oldest(cli->operands[0], cli_number(cli, "keep")) : CLI_OK;
+    return confirmed != CLI_OK ? confirmed : removed;
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
@@ -310,6 +311,6 @@ EXAMPLES(backup_examples) = {
     {"take a nightly backup, and keep the newest 14", "lapse cluster backup /var/lib/lapse-backup --keep 14", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_backup = {
     "cluster backup", "FILE|DIR", 1, 1, "back up the state of the running cluster to a file",
-    "The file contains the state at one revision, including every change that was acknowledged before the call. `lapsed inspect` verifies the file, and `lapsed restore` creates a cluster from it. With DIR, the file name contains the time of the backup. With -, the backup is written to standard output, and the nodes do not record it.\n\nThe backup contains all grants, policies and names, so protect it like the nodes' disks. It contains no audit records; use `lapse audit archive` for those. --timeout limits the wait for each part of the data. Requires the operator role.",
+    "The file contains the state at one revision, including every change that was acknowledged before the call. `lapsed inspect` verifies the file, and `lapsed restore` creates a cluster from it. With DIR, the file name contains the time of the backup. With -, the backup is written to standard output, and the nodes do not record it. If the file is complete but no node could record the backup, the exit code is 9.\n\nThe backup contains all grants, policies and names, so protect it like the nodes' disks. It contains no audit records; use `lapse audit archive` for those. --timeout limits the wait for each part of the data. Requires the operator role.",
     backup_flags, backup_examples, cmd_backup, true};
 /* clang-format on */

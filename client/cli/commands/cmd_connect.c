@@ -168,7 +168,7 @@ static int supervise_access(void *arg)
     code = access_begin(cli, cli->operands[0], true, &connect->access);
     if (code == CLI_OK)
         code = connect_through_proxy(connect);
-    access_end(&connect->access);
+    code = access_end(&connect->access, code);
     remove_directory(connect);
     return code;
 }
@@ -224,6 +224,6 @@ EXAMPLES(connect_examples) = {
     {"listen on a local port for a client such as DBeaver or DataGrip", "lapse connect db/prod/orders --action read --listen 5432", DEV, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_connect = {
     "connect", "[RESOURCE] [-- PSQL-ARGUMENT...]", 0, 1, "connect to a database with a grant, or list the databases that you may open",
-    "Without RESOURCE, the command lists the databases and actions that you have access to or may request.\n\nIf you have an active grant for the resource and action, the command uses it and leaves it active. Otherwise the command requests a grant as `lapse run` does, and waits for the approval. It completes that grant when the last of your commands on this machine that use it exits. psql connects through the proxy with your certificate, so you need no password and no address. The connection is valid for this resource only. Switching to another database (\\c) or user is rejected, and the error shows the command to use instead.\n\nThe exit code is that of psql. If access is denied, psql does not start and the exit code is 2, or 5 if the request ended in another way. If no proxy serves the resource or the action, no request is sent and the exit code is 3.",
+    "Without RESOURCE, the command lists the databases and actions that you have access to or may request.\n\nIf you have an active grant for the resource and action, the command uses it and leaves it active. Otherwise the command requests a grant as `lapse run` does, and waits for the approval. It completes that grant when the last of your commands on this machine that use it exits. psql connects through the proxy with your certificate, so you need no password and no address. The connection is valid for this resource only. Switching to another database (\\c) or user is rejected, and the error shows the command to use instead.\n\nThe exit code is that of psql, or 9 if psql succeeded but the grant could not be released. If access is denied, psql does not start and the exit code is 2, or 5 if the request ended in another way. If no proxy serves the resource or the action, no request is sent and the exit code is 3.",
     connect_flags, connect_examples, cmd_connect, true, .program = true};
 /* clang-format on */

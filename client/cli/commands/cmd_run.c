@@ -15,8 +15,7 @@ static int supervise_access(void *arg)
     code = access_begin(cli, cli_text(cli, "resource"), false, access);
     if (code == CLI_OK)
         code = run_program(access, cli->program);
-    access_end(access);
-    return code;
+    return access_end(access, code);
 }
 
 static void on_supervisor_killed(void *arg)
@@ -56,6 +55,6 @@ EXAMPLES(run_examples) = {
      "lapse run --resource db/prod/orders --action read --duration 10m --break-glass --reason \"orders are lost\" -- sh -c 'echo \"by $LAPSE_GRANT\"'", DEV, "REVIEW", 0}, NO_EXAMPLES};
 const struct cli_command command_run = {
     "run", "-- PROGRAM [ARGUMENT...]", 0, 0, "run a program with a grant that ends when the program exits",
-    "Requests a grant that is bound to your certificate's identity, waits for the approval, and runs the program with the grant's id in LAPSE_GRANT. When the program exits, or lapse itself is killed, the grant is completed and any processes that the program left running are terminated. If access ends first, the program receives SIGTERM, and SIGKILL ten seconds later. A warning is printed on standard error a minute before the deadline.\n\nThe exit code is that of the program, or 128 plus the signal number if a signal terminated it. It is 7 if a process continues to run as another user (sudo). If access is denied, the program does not run and the exit code is 2, or 5 if the request ended in another way.",
+    "Requests a grant that is bound to your certificate's identity, waits for the approval, and runs the program with the grant's id in LAPSE_GRANT. When the program exits, or lapse itself is killed, the grant is completed and any processes that the program left running are terminated. If access ends first, the program receives SIGTERM, and SIGKILL ten seconds later. A warning is printed on standard error a minute before the deadline.\n\nThe exit code is that of the program, or 128 plus the signal number if a signal terminated it. It is 7 if a process continues to run as another user (sudo), and 9 if the program succeeded but the grant could not be released. If access is denied, the program does not run and the exit code is 2, or 5 if the request ended in another way.",
     run_flags, run_examples, cmd_run, true, .program = true};
 /* clang-format on */

@@ -11,7 +11,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "scim"))
 from senders import Issuer, Okta, Person, ScimCluster  # noqa: E402; this import extends the path for the next one
 
-from harness import LAPSED, ROOT, run  # noqa: E402
+from harness import LAPSE, LAPSED, ROOT, Cluster, run  # noqa: E402
 
 INCOMPLETE = 9
 BOM = "\ufeff"
@@ -143,6 +143,42 @@ class Restore(unittest.TestCase):
         self.assertIn("lapse cluster open", cluster.said("dev1", "list", code=5))
         cluster.lapse("operator", "policy", "apply", policy)
         cluster.lapse("operator", *command)
+
+
+class LostNode(unittest.TestCase):
+    """The only node is killed just before the command's last call."""
+
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(nodes=1))
+        self.node, = self.cluster.nodes
+        self.addCleanup(self.node.wait_exit)
+
+    def test_run_reports_a_grant_that_it_cannot_release(self):
+        policy = self.cluster.dir / "jobs.yaml"
+        policy.write_text("policy: jobs\nrules:\n  - {name: all, requesters: ['*'], resources: [db/*], approval: {automatic: true}}\n")
+        self.cluster.lapse("operator", "policy", "apply", policy)
+        self.assertIn("cannot release grant", self.cluster.said(
+            "dev1", "run", "--resource", "db/a", "--action", "read", "--duration", "10m", "--reason", "a test", "--timeout", "5s",
+            "--", "sh", "-c", f"kill -KILL {self.node.process.pid}", code=INCOMPLETE))
+
+    def test_a_backup_reports_that_no_node_has_recorded_it(self):
+        library, backup = self.cluster.dir / "kill_on_rename.so", self.cluster.dir / "lapse.backup"
+        run("gcc", "-shared", "-fPIC", "-x", "c", "-", "-o", library, input=f"""
+            #include <fcntl.h>
+            #include <signal.h>
+            #include <stdio.h>
+            #include <string.h>
+            int rename(const char *from, const char *to)
+            {{
+                if (strcmp(to, "{backup}") == 0)
+                    kill({self.node.process.pid}, SIGKILL);
+                return renameat(AT_FDCWD, from, AT_FDCWD, to);
+            }}""")
+        environment = self.cluster.environment("operator") | {"LD_PRELOAD": str(library), "ASAN_OPTIONS": "verify_asan_link_order=0"}
+        done = run(LAPSE, "cluster", "backup", backup, "--timeout", "5s", check=False, env=environment)
+        self.assertIn("no node could record the backup", done.stderr)
+        self.assertEqual(done.returncode, INCOMPLETE)
+        run(LAPSED, "inspect", backup)
 
 
 class Purge(unittest.TestCase):
