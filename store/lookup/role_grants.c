@@ -261,7 +261,9 @@ static bool names_role(const struct eligibility *eligibility)
     return false;
 }
 
-static bool changes_admin_eligibility(const struct store *store, const struct command *command)
+/* The cluster cannot tell which workloads a person controls, so a temporary operator could make their own workload
+ * eligible beyond the expiry of their role. */
+static const char *find_obstacle_in_eligibility(const struct store *store, const struct command *command)
 {
     struct eligibility put = {.name = command_get_name(command)}, was = {0};
     if (command->type == COMMAND_PUT_ELIGIBILITY)
@@ -269,7 +271,13 @@ static bool changes_admin_eligibility(const struct store *store, const struct co
     const struct object *object = object_find(&store->objects, OBJECT_ELIGIBILITY, put.name);
     if (object != NULL)
         was = eligibility_of(object);
-    return names_role(&put) || names_role(&was);
+    if (names_role(&put) || names_role(&was))
+        return "change who is eligible for a role";
+    const struct slice member = command->type == COMMAND_PUT_ELIGIBILITY ? put.member : was.member;
+    if (command->type == COMMAND_REMOVE_ELIGIBILITY || member.len == 0 ||
+        slice_starts_with(member, slice_str("user:")) || slice_starts_with(member, slice_str(GROUP_PREFIX)))
+        return NULL;
+    return "add, change or certify an eligibility that may apply to a workload";
 }
 
 #define LIFTS_LOCK "lift or change a lock that blocks a user's role"
@@ -306,7 +314,7 @@ static const char *find_obstacle(const struct store *store, const struct command
     case COMMAND_PUT_ELIGIBILITY:
     case COMMAND_REMOVE_ELIGIBILITY:
     case COMMAND_CERTIFY_ELIGIBILITY:
-        return changes_admin_eligibility(store, command) ? "change who is eligible for a role" : NULL;
+        return find_obstacle_in_eligibility(store, command);
     case COMMAND_UNLOCK:
         return lock_blocks_admin_role(store, command->unlock.name) ? LIFTS_LOCK : NULL;
     case COMMAND_LOCK:

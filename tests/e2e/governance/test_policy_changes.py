@@ -100,6 +100,21 @@ class Approvals(PolicyTest):
         self.cluster.lapse("operator", "policy", "remove", "roles")
         self.assertIn("remove the last policy", self.cluster.said("dev1", "policy", "remove", "usual", "--last", code=2))
 
+    def test_a_temporary_operator_cannot_make_a_workload_eligible(self):
+        def put(user, name, member, code=0):
+            return self.cluster.said(user, "eligibility", "put", name, "--member", member, "--resource", "db/*", "--expires", "+30d",
+                                     "--reason", "a test", "--yes", code=code)
+
+        self.apply(self.write("roles", rule("operators", "user:dev1", "lapse/roles/operator")))
+        self.cluster.lapse("oncall", "approve", self.request("dev1", "lapse/roles/operator", "use"))
+        for member in f"spiffe://{DOMAIN}/job/own", f"spiffe://{DOMAIN}/job/*":
+            self.assertIn("eligibility that may apply to a workload", put("dev1", "own", member, code=2))
+        put("dev1", "person", "user:dev2")
+        put("operator", "job", f"spiffe://{DOMAIN}/job/own")
+        self.assertIn("eligibility that may apply to a workload",
+                      self.cluster.said("dev1", "eligibility", "certify", "job", "--expires", "+90d", "--reason", "a test", code=2))
+        self.cluster.lapse("dev1", "eligibility", "remove", "job", "--reason", "a test")
+
     def test_a_trailing_dot_does_not_make_another_person(self):
         self.apply(self.write("desk", rule("for-others", "user:dev1", "db/*", subjects=["*"])))
         self.cluster.lapse("operator", "cluster", "roles", "set", "user:dev2", "approver")
