@@ -29,6 +29,7 @@ func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 // and, if the handler has hijacked the connection, has closed it.
 //
 // A denied request receives status 401 or 403. The status is 503 while the agent is unavailable.
+// An upgrade to a protocol other than WebSocket is denied, because the requests inside such a tunnel would not be checked.
 func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -36,6 +37,10 @@ func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handl
 			if !ok {
 				a.config.ErrorLog.Print("lapse: the middleware cannot access the connection; set http.Server.ConnContext to lapse.ConnContext")
 				http.Error(w, "the server is misconfigured", http.StatusInternalServerError)
+				return
+			}
+			if upgrade := r.Header.Values("Upgrade"); len(upgrade) > 0 && !strings.EqualFold(strings.Join(upgrade, ","), "websocket") {
+				writeDenial(w, &DeniedError{Reason: "BAD_REQUEST"})
 				return
 			}
 			request, token := describe(r), bearerToken(r)

@@ -203,6 +203,22 @@ func TestUnverifiedCertificateIsIgnored(t *testing.T) {
 	f.expectResponse(f.get(server, ""), http.StatusUnauthorized, "NO_SUBJECT")
 }
 
+func TestOnlyWebSocketUpgradesReachHandler(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	server := f.newServer(f.request, func(http.ResponseWriter, *http.Request) {})
+	server.Start()
+	for protocols, status := range map[string]int{"WebSocket": 200, "h2c": 403, "websocket, h2c": 403, "websocket;h2c": 403} {
+		request, _ := http.NewRequest(http.MethodGet, server.URL, nil)
+		request.Header["Upgrade"] = strings.Split(protocols, ";")
+		response, err := server.Client().Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.expectResponse(response, status, "")
+	}
+}
+
 func TestMiddlewareRequiresConnContext(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

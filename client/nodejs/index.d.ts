@@ -77,8 +77,8 @@ type Describe<T> = Access | ((client: T) => Access | Promise<Access>);
  * Authorization header. It removes such a token from `request.headers`. A denied request receives status 401 or 403. The status
  * is 503 while the agent is unavailable.
  *
- * When the session is terminated, the client's connection is reset. The session is closed when the response has closed and the
- * handler's promise has settled, so the handler must await all work that it starts.
+ * When the session is terminated, the client's connection is reset. The session is closed when the request and the response
+ * have closed and the handler's promise has settled, so the handler must await all work that it starts.
  */
 export function protectRequests(
   agent: Agent,
@@ -86,7 +86,10 @@ export function protectRequests(
   handler: (request: IncomingMessage, response: ServerResponse, session: Session) => unknown,
 ): (request: IncomingMessage, response: ServerResponse) => void;
 
-/** Like protectRequests, for the `upgrade` and `connect` events of an HTTP server. The session lasts until the socket closes. */
+/**
+ * Like protectRequests, for the `upgrade` and `connect` events of an HTTP server. The session lasts until the socket closes.
+ * An upgrade to a protocol other than WebSocket is denied, because the requests inside such a tunnel would not be checked.
+ */
 export function protectUpgrades(
   agent: Agent,
   access: Describe<IncomingMessage>,

@@ -7,7 +7,7 @@ import { DeniedError, UnavailableError } from "./session.js";
 export function protectRequests(agent, access, handler) {
   return (request, response) =>
     serve(agent, request.socket, {
-      response,
+      messages: [request, response],
       describe: () => describeRequest(access, request),
       handle: (session) => handler(request, response, session),
       deny: ({ status, headers, body }) => response.writeHead(status, headers).end(body),
@@ -17,7 +17,7 @@ export function protectRequests(agent, access, handler) {
 export function protectUpgrades(agent, access, handler) {
   return (request, socket, head) =>
     serve(agent, socket.on("error", ignore), {
-      describe: () => describeRequest(access, request),
+      describe: () => describeUpgrade(access, request),
       handle: (session) => handler(request, socket, head, session),
       deny: ({ status, headers, body }) => {
         const lines = Object.entries({ ...headers, Connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
@@ -40,8 +40,10 @@ function ignore() {}
 
 async function describeClient(access, client, socket) {
   const address = socket.remoteAddress;
-  // An unauthorized socket can have a certificate that no trusted CA has signed.
-  const certificate = socket.authorized ? socket.getPeerX509Certificate()?.toString() : undefined;
+  // An unauthorized socket can have a certificate that no trusted CA has signed. So can an authorized socket whose client has
+  // started a renegotiation. Node.js has no public way to detect that, but counts renegotiations in the field "handshakes".
+  const isVerified = socket.authorized && socket._handle?.handshakes === 0;
+  const certificate = isVerified ? socket.getPeerX509Certificate()?.toString() : undefined;
   return { address, certificate, ...(typeof access === "function" ? await access(client) : access) };
 }
 
@@ -53,6 +55,12 @@ async function describeRequest(access, request) {
   return described.subject || described.token ? described : { ...described, token };
 }
 
+// Denies tunnels such as h2c, because the requests inside them would not be checked.
+function describeUpgrade(access, request) {
+  if (!/^websocket$/i.test(request.headers.upgrade ?? "websocket")) throw new DeniedError("BAD_REQUEST", "only WebSocket upgrades are supported");
+  return describeRequest(access, request);
+}
+
 function denialOf(error) {
   const headers = { "Content-Type": "text/plain; charset=utf-8" };
   if (error instanceof UnavailableError) return { status: 503, headers, body: "access cannot be checked; retry later\n" };
@@ -62,19 +70,21 @@ function denialOf(error) {
   return { status: 401, headers: { ...headers, "WWW-Authenticate": 'Bearer realm="lapse"' }, body };
 }
 
-// Resolves when the response or the socket has closed. A pipelined response emits no event if its socket closes first.
-function waitClosed(socket, response) {
+// Resolves when the socket has closed, or when both the request and the response have. A request's body can continue after its
+// response is complete. A pipelined response emits no event if its socket closes first.
+function waitClosed(socket, messages) {
   return new Promise((resolve) => {
     const onClose = () => {
       socket.off("close", onClose);
       resolve();
     };
     socket.on("close", onClose);
-    response?.on("close", onClose);
+    const waitMessage = (message) => message.destroyed || new Promise((resolve) => message.on("close", resolve));
+    if (messages) Promise.all(messages.map(waitMessage)).then(onClose);
   });
 }
 
-async function serve(agent, socket, { response, describe, handle, deny }) {
+async function serve(agent, socket, { messages, describe, handle, deny }) {
   let session;
   try {
     session = await agent.begin(await describe());
@@ -84,7 +94,7 @@ async function serve(agent, socket, { response, describe, handle, deny }) {
     return deny(denial);
   }
   if (!session.attach(socket).destroyed) {
-    const closed = waitClosed(socket, response);
+    const closed = waitClosed(socket, messages);
     try {
       await handle(session);
     } catch (error) {

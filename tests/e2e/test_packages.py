@@ -40,6 +40,14 @@ class EndlessResponse(socketserver.BaseRequestHandler):
                 self.request.sendall(b"order 4711\n" * 1000)
 
 
+class UpgradeOrEndlessResponse(EndlessResponse):
+    def handle(self):
+        if b"websocket" not in self.request.recv(4096, socket.MSG_PEEK):
+            return super().handle()
+        self.request.recv(4096)
+        self.request.sendall(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+
+
 class SlowClient:
     """A client that stops reading, so that data accumulates in the server's send buffer."""
 
@@ -99,7 +107,7 @@ class Packages(AgentCase):
 
     def start_http_proxy(self, *command):
         """Returns the proxy's port."""
-        target = socketserver.ThreadingTCPServer(("127.0.0.1", 0), EndlessResponse)
+        target = socketserver.ThreadingTCPServer(("127.0.0.1", 0), UpgradeOrEndlessResponse)
         target.daemon_threads = True
         threading.Thread(target=target.serve_forever, daemon=True).start()
         self.addCleanup(target.server_close)
@@ -137,6 +145,17 @@ class Packages(AgentCase):
 
     def test_G5_nodejs_listener_sends_nothing_after_a_revocation(self):
         self.assert_nothing_arrives_after_revocation(self.start_http_proxy("node", NODEJS / "examples/http-proxy.js"))
+
+    def test_nodejs_example_confirms_a_request_that_its_target_upgrades(self):
+        port = self.start_http_proxy("node", NODEJS / "examples/http-proxy.js")
+        grant = self.cluster.request_active(resource="web/reports", actions=["read"])
+        request = f"GET / HTTP/1.0\r\nAuthorization: Bearer {self.cluster.said('dev1', 'token', grant.id).strip()}\r\n"
+        eventually("the client receives data", lambda: self.try_client(port, request + "\r\n"))
+        with socket.create_connection(("127.0.0.1", port), harness.WAIT_TIMEOUT_S) as client:
+            client.sendall(f"{request}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n".encode())
+            with contextlib.suppress(OSError):
+                client.recv(1)
+            self.assertIn("ENFORCED", self.revoke(grant))
 
     def test_G5_guard_example_sends_nothing_after_a_revocation(self):
         executable, library, (port,) = self.cluster.dir / "guard_server", BUILD / "client", free_ports(1)

@@ -10,6 +10,7 @@ import { connect, protectRequests } from "@lapse/session";
 const [listen, target] = process.argv.slice(2).map((address) => new URL(`http://${address}`));
 
 async function forward(request, response, { signal }) {
+  delete request.headers.upgrade; // If the target switched protocols, the event "response" would never occur.
   const upstream = http.request(target, { path: request.url, method: request.method, headers: request.headers, signal });
   request.pipe(upstream.on("error", () => response.destroy()));
   const [result] = await once(upstream, "response");

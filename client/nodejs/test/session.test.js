@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
@@ -6,6 +7,7 @@ import https from "node:https";
 import net from "node:net";
 import test from "node:test";
 import tls from "node:tls";
+import { promisify } from "node:util";
 
 import { UnavailableError, connect, protectConnections, protectRequests, protectUpgrades } from "@lapse/session";
 
@@ -116,4 +118,44 @@ test("close keeps the program's name until its sessions are closed", () =>
     }
     await closed;
     assert.equal(await revoke(), 0);
+  }));
+
+test("a request body that outlives its response is terminated", () =>
+  withFixture(async ({ agent, access, revoke, listen }) => {
+    let upload;
+    const listener = protectRequests(agent, access, (request, response) => {
+      upload = request.on("data", () => response.end()).socket;
+    });
+    const server = http.createServer({ keepAliveTimeout: 0 }, listener);
+    await send(await listen(server), "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\nfirst");
+    assert.equal(await revoke(), 0);
+    assert(upload.destroyed);
+  }));
+
+test("a session is over when its request and its response are complete", () =>
+  withFixture(async ({ agent, access, revoke, listen }) => {
+    const sockets = [];
+    const listener = protectRequests(agent, access, (request, response) => sockets.push(request.socket) && response.end());
+    const port = await listen(http.createServer({ keepAliveTimeout: 0 }, listener));
+    await send(port, REQUEST);
+    await send(port, "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 6\r\n\r\nunread");
+    assert.equal(await revoke(), 0);
+    assert.deepEqual(sockets.map((socket) => socket.destroyed), [false, false]);
+  }));
+
+test("an upgrade to another protocol than WebSocket is denied", () =>
+  withFixture(async ({ agent, access, listen }) => {
+    const port = await listen(http.createServer().on("upgrade", protectUpgrades(agent, access, (request, socket) => socket.end("ready"))));
+    for (const protocols of ["h2c", "websocket, h2c", "websocket\r\nUpgrade: h2c"]) {
+      assert.match((await send(port, UPGRADE.replace("websocket", protocols)))[1], /^HTTP\/1.1 403 Forbidden\r\n/);
+    }
+  }));
+
+test("a certificate that a client presents in a renegotiation must also be verified", () =>
+  withFixture(async ({ agent, access: { resource, action }, listen }) => {
+    const listener = protectRequests(agent, { resource, action }, (request, response, session) => response.end(session.subject));
+    const options = { ...credentials("node1"), ca: readFileSync(pkiFile("ca.pem")), requestCert: true, rejectUnauthorized: false };
+    const port = await listen(https.createServer(options, listener));
+    const { stdout } = await promisify(execFile)("/usr/bin/python3", ["test/renegotiate.py", port, pkiFile("dev2"), pkiFile("dev1.pem")]);
+    assert.match(stdout, /^HTTP\/1.1 401 /);
   }));
