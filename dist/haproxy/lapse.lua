@@ -61,11 +61,11 @@ local function opens_tunnel(headers)
 end
 
 -- Removes headers that could make the application use a different user or path than the agent checked. Like nginx, it
--- also removes headers with an underscore: many applications convert it to a dash, which would bypass the rules in
--- lapse.cfg.
+-- also removes headers with an underscore or a dot: many applications convert these to a dash, which would bypass the
+-- rules in lapse.cfg.
 local function clean(txn, headers)
   for name in pairs(headers) do
-    if name:find("_") or name:find("^x%-lapse%-") or name == "x-original-url" or name == "x-rewrite-url" then
+    if name:find("[_.]") or name:find("^x%-lapse%-") or name == "x-original-url" or name == "x-rewrite-url" then
       txn.http:req_del_header(name)
     end
   end

@@ -25,19 +25,22 @@ http:
   middlewares:
     # Removes client headers that could make the application use a different user, host, path or method than the agent
     # checked. Add any other header that your application trusts, such as X-Remote-User. Many applications convert an
-    # underscore to a dash, so the template lists every spelling of each name.
+    # underscore or a dot to a dash, so the template lists every spelling of each name.
     lapse-clean:
       headers:
         customRequestHeaders:
           {{- $removed := list "X-Forwarded-User" "X-Lapse-Subject" "X-Lapse-Grant" "X-Client-Certificate" "Forwarded"
-                "X-Original-URL" "X-Rewrite-URL" "X-HTTP-Method" "X-HTTP-Method-Override" "X-Method-Override" }}
-          {{- $setByTraefik := list "X-Forwarded-Host" "X-Forwarded-For" "X-Real-IP" }}
+                "X-Original-URL" "X-Original-URI" "X-Rewrite-URL" "X-HTTP-Method" "X-HTTP-Method-Override" "X-Method-Override" }}
+          {{- $setByTraefik := list "X-Forwarded-Host" "X-Forwarded-For" "X-Real-IP" "X-Forwarded-Uri"
+                "X-Forwarded-Prefix" "X-Forwarded-Method" }}
           {{- range concat $removed $setByTraefik }}
             {{- $words := splitList "-" . }}
             {{- $spellings := list (first $words) }}
             {{- range $word := rest $words }}
               {{- $longer := list }}
-              {{- range $spellings }}{{ $longer = concat $longer (list (print . "-" $word) (print . "_" $word)) }}{{ end }}
+              {{- range $spellings }}
+                {{- $longer = concat $longer (list (print . "-" $word) (print . "_" $word) (print . "." $word)) }}
+              {{- end }}
               {{- $spellings = $longer }}
             {{- end }}
             {{- range $spellings }}{{ if not (has . $setByTraefik) }}

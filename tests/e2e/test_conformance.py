@@ -29,7 +29,8 @@ ALLOWED = {"user": "dev1", "method": "GET", "host": "wiki.example", "path": "/st
 MEANINGS = {"host": "host", "x-forwarded-host": "host", "forwarded": "host", "x-forwarded-user": "user", "x-lapse-subject": "user",
             "x-original-url": "path", "x-rewrite-url": "path", "x-http-method-override": "method", "x-http-method": "method",
             "x-method-override": "method", "upgrade": "tunnel", "x-real-ip": "address", "x-forwarded-for": "address",
-            "x-client-certificate": "certificate", "x-lapse-grant": "grant"}
+            "x-client-certificate": "certificate", "x-lapse-grant": "grant", "x-original-uri": "path", "x-forwarded-uri": "path",
+            "x-forwarded-prefix": "path", "x-forwarded-method": "method"}
 CREDENTIALS = user("dev1") | {"Host": "wiki.example"}
 WEBSOCKET = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Version": "13"}
 HEADERS, RST_STREAM, SETTINGS, GOAWAY = 1, 3, 4, 7
@@ -72,7 +73,7 @@ def interpretations(request):
     found = [("method", method), *([("path", url.path), ("host", url.netloc)] if url else [("path", target.removesuffix("/"))])]
     for line in request[1:]:
         name, _, value = line.partition(":")
-        if meaning := MEANINGS.get(name.lower().replace("_", "-")):  # CGI and WSGI do not distinguish the two characters.
+        if meaning := MEANINGS.get(name.lower().replace("_", "-").replace(".", "-")):  # PHP does not distinguish these characters.
             found.append((meaning, value.strip().removeprefix("user:")))
     return found
 
@@ -140,6 +141,7 @@ class Conformance:
         for lines in received:
             found = interpretations(lines)
             self.assertIn(("user", "dev1"), found, f"{request} arrived as {lines}")
+            self.assertIn(("grant", self.allowed["grant"]), found, f"{request} arrived as {lines}")
             for meaning, value in found:
                 self.assertEqual(value, self.allowed.get(meaning), f"{request} arrived as {lines}")
         if forwarded is not None:
@@ -187,11 +189,12 @@ class Conformance:
 
     def test_forged_headers_do_not_reach_the_application(self):
         for name in MEANINGS.keys() - {"host", "upgrade"}:
-            for spelling in {name, name.replace("-", "_"), name.replace("-", "_", 1), name.title().replace("-", "_").replace("_", "-", 1)}:
+            for spelling in {name, name.replace("-", "_"), name.replace("-", "."), name.replace("-", "_", 1),
+                             name.title().replace("-", "_").replace("_", "-", 1)}:
                 self.send((spelling, "forged"), (spelling, "forged"), forwarded=True)
 
     def test_the_connection_header_does_not_remove_the_identity(self):
-        for name in ("X-Forwarded-User", "X-Forwarded-Host", "X-Forwarded-Uri", "X-Forwarded-Method"):
+        for name in ("X-Forwarded-User", "X-Forwarded-Host", "X-Forwarded-Uri", "X-Forwarded-Method", "X-Lapse-Grant"):
             self.send_http1(("Connection", name), ("X-Forwarded-User", "admin"))
 
     def test_the_application_receives_the_checked_host(self):
