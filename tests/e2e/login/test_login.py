@@ -447,7 +447,7 @@ rules:
             self.cluster.said(*apply)
         other = self.enterContext(Issuer())
         file.write_text(document.format(other.url))
-        self.assertIn("node 1: not tried", self.cluster.lapse(*apply, code=None).stderr)
+        self.assertIn("node 1: not tested", self.cluster.lapse(*apply, code=None).stderr)
         self.assertEqual(other.requests, [], "the other provider would receive the client secret of the first one")
         self.cluster.said("operator", "issuer", "remove", "wrong")
 
