@@ -2,6 +2,7 @@
 """`lapse probe` reports only what it has observed: a route is closed after an explicit rejection, and a violation lasts until the target closes."""
 
 import http.server
+import os
 import socket
 import ssl
 import threading
@@ -81,6 +82,18 @@ class Evidence(unittest.TestCase):
         self.assertEqual(code, NOT_KNOWN, output)
         for name in routes:
             self.assertIn(f"{name}: INCONCLUSIVE: cannot verify that the route other is closed", output)
+
+    def test_a_mistyped_database_route_is_inconclusive(self):
+        """Both client libraries connect elsewhere, and the port that they use by default is closed."""
+        port, options = free_ports(1)[0], self.cluster.dir / "routes.cnf"
+        options.write_text(f"[lapse]\nhost = localhost\nport = {port}\nsocket = {self.cluster.dir}/mistyped.sock\n")
+        routes = {"postgresql": ("db1.example.org:5432", f"host=127.0.0.1 port={port}"), "mariadb": (options, options)}
+        targets = {kind: {"kind": kind, "resource": f"db/{kind}", "action": "read", "server": server, "bypass.direct": route, "bound": "no", "timeout-ms": 500}
+                   for kind, (route, server) in routes.items()}
+        _, output = Prober(self.cluster, targets).once(env=os.environ | {"PGHOST": "127.0.0.1", "PGPORT": str(port)})
+        for kind in routes:
+            with self.subTest(kind):
+                self.assertIn(f"{kind}: INCONCLUSIVE: cannot verify that the route direct is closed", output)
 
     def test_a_violation_is_measured_until_the_target_closes(self):
         code, output = Prober(self.cluster, {"cache": self.target(CachingPoint, "cache", **{"max-watch-ms": 600000, "pause-ms": 40})}).once()

@@ -96,8 +96,11 @@ static bool is_connection_rejected(MYSQL *connection, uint32_t timeout_ms)
     const unsigned code = mysql_errno(connection);
     if (connection->options.host == NULL && connection->options.unix_socket == NULL && connection->options.user == NULL)
         return false;
+    /* A missing socket file has the same error code as a closed port, but may be a mistyped path. */
+    if (code == CR_CONNECTION_ERROR)
+        return strstr(mysql_error(connection), "through socket") == NULL && is_port_closed(connection, timeout_ms);
     return code == ER_ACCESS_DENIED_ERROR || code == ER_ACCESS_DENIED_NO_PASSWORD_ERROR ||
-           code == ER_HOST_NOT_PRIVILEGED || (code == CR_CONNECTION_ERROR && is_port_closed(connection, timeout_ms));
+           code == ER_HOST_NOT_PRIVILEGED;
 }
 
 static struct visit *attempt_access(const struct probe_target *target, const char *address,

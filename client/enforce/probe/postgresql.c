@@ -99,6 +99,16 @@ static bool is_connection_rejected(const char *message)
     return false;
 }
 
+/* libpq treats any other address, such as "db1:5432", as the name of a database on its default server. That server's
+ * response is no evidence about the route. */
+static bool is_connection_string(const char *address)
+{
+    PQconninfoOption *options = PQconninfoParse(address, NULL);
+    const bool is_valid = options != NULL;
+    PQconninfoFree(options);
+    return is_valid;
+}
+
 static void ignore_notice(void *arg, const char *message)
 {
     (void)arg, (void)message;
@@ -119,7 +129,8 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
         const char *message = PQerrorMessage(visit->connection);
         probe_response(answer, probe_classify_error(target, message, refusals), "%s%s", message,
                        PQstatus(visit->connection) == CONNECTION_BAD ? "" : "timed out waiting for a response");
-        answer->is_rejected = PQstatus(visit->connection) == CONNECTION_BAD && is_connection_rejected(message);
+        answer->is_rejected = PQstatus(visit->connection) == CONNECTION_BAD && is_connection_string(address) &&
+                              is_connection_rejected(message);
     }
     if (answer->outcome == PROBE_ALLOWED)
         return visit;
