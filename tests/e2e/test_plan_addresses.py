@@ -76,16 +76,34 @@ class Addresses(unittest.TestCase):
         (self.work / "proxy.conf").write_text(config.replace("/etc/lapse", str(pki)))
         run(LAPSE, "proxy", "--check-config", "--config", self.work / "proxy.conf")
 
-    @unittest.skipUnless(postgres.programs() and os.getuid() == 0, "requires root and a PostgreSQL server")
-    def test_only_the_proxy_can_log_in_to_each_database_of_a_server(self):
-        server = self.enterContext(postgres.Postgres())
-        names = "my-shop", "shop"
+    def prepare_databases(self, server, names):
+        """Creates the databases, and changes my-shop-db/install.sh so that it only sets them up."""
         self.plan(NODES[0], "--database", ",".join(f"db1.example.org:{server.port}/{name}" for name in names))
         # The test's root user takes the place of the system users postgres and lapse-proxy.
         script = self.read("my-shop-db/install.sh").replace("runuser -u postgres -- psql", f"psql -h {server.dir} -U postgres").replace("  lapse-proxy  ", "  root  ")
         (self.dir / "my-shop-db/install.sh").write_text(script.replace('run_step "$@"', 'for each in "${databases[@]}"; do select_database "$each"; set_up_database; done'))
         for name in names:
             server.sql(f'CREATE DATABASE "{name}"')
+
+    @unittest.skipUnless(postgres.programs() and os.getuid() == 0, "requires root and a PostgreSQL server")
+    def test_existing_roles_and_rules_of_an_application_are_not_mistaken_for_those_of_the_proxy(self):
+        server = self.enterContext(postgres.Postgres())
+        self.prepare_databases(server, ["my-shop"])
+        rules = server.data / "pg_hba.conf"
+        rules.write_text(original := postgres.TRUST + "local all my-shop_readonly trust\n")
+        server.sql('CREATE ROLE "my-shop_read" LOGIN')
+        with self.subTest("a role with the same name"):
+            self.assertIn("already exists", run(self.dir / "my-shop-db/install.sh", check=False).stderr)
+            self.assertEqual(rules.read_text(), original)
+        server.sql('DROP ROLE "my-shop_read"')
+        run(self.dir / "my-shop-db/install.sh")
+        self.assertIn('"my-shop_read","my-shop_write"  all  reject', rules.read_text())
+
+    @unittest.skipUnless(postgres.programs() and os.getuid() == 0, "requires root and a PostgreSQL server")
+    def test_only_the_proxy_can_log_in_to_each_database_of_a_server(self):
+        server = self.enterContext(postgres.Postgres())
+        names = "my-shop", "shop"
+        self.prepare_databases(server, names)
         run(self.dir / "my-shop-db/install.sh")
         rules = (server.data / "pg_hba.conf").read_text()
         run(self.dir / "my-shop-db/install.sh")

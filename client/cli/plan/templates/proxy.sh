@@ -26,7 +26,7 @@ prepend() {
   local file owner
   file=$(sql -c "SHOW $1")
   owner=(runuser -u "$(stat -Lc %U "${file%/*}")" --)
-  if grep -qE "^[^#]*[[:space:],\"]${database}_read" "$file"; then return; fi
+  if grep -qE "^[^#]*[[:space:],\"]${database//./[.]}_read([[:space:],\"]|$)" "$file"; then return; fi
   [ -e "$file.before-lapse" ] || "${owner[@]}" cp -p "$file" "$file.before-lapse"
   "${owner[@]}" cp -p "$file" "$file.new"
   "${owner[@]}" cat - "$file" <<<"$2" | "${owner[@]}" dd of="$file.new" conv=fsync status=none
@@ -37,7 +37,9 @@ prepend() {
 # PostgreSQL uses the first matching line, so these lines go first.
 set_up_database() {
   local reader="\"${database}_read\"" writer="\"${database}_write\""
-  [ "$(sql -c "SELECT pg_catalog.to_regrole('$reader') IS NULL")" = f ] || sql --single-transaction -f - <"$roles"
+  # The script's own role has an expired password. For an application's role of the same name, CREATE ROLE fails before the lines below lock it out.
+  [ "$(sql -c 'SET search_path = pg_catalog' -c "SELECT rolvaliduntil < now() FROM pg_roles WHERE oid = to_regrole('$reader')")" = t ] ||
+    sql --single-transaction -f - <"$roles"
   prepend ident_file "lapse  lapse-proxy  lapse_proxy
 lapse  lapse-proxy  $reader
 lapse  lapse-proxy  $writer"
