@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "client/lib/client.h"
 #include "client/enforce/mcp/access_internal.h"
+#include "client/enforce/mcp/json_exact.h"
 #include "client/enforce/mcp/limits.h"
 #include "proto/grant/reasons.h"
 #include "client/enforce/common/limits.h"
@@ -554,7 +555,8 @@ static void extract_text(json_t *params, const char *argument, const char *meta,
 {
     json_t *arguments = json_object_get(params, "arguments"), *metas = json_object_get(params, "_meta");
     const json_t *given = json_object_get(arguments, argument);
-    given = json_string_length(given) > 0 ? given : json_object_get(metas, meta);
+    given = json_exact_is_string(given) && json_string_length(given) > 0 ? given : json_object_get(metas, meta);
+    given = json_exact_is_string(given) ? given : NULL;
     struct slice rest = slice_of(json_string_value(given), json_string_length(given));
     size_t len = 0;
     while (rest.len > 0) {

@@ -129,6 +129,11 @@ static const char *original_of(const json_t *value)
     return string != NULL && (uint8_t)string[0] == NUMBER_MARK ? string + 1 : NULL;
 }
 
+bool json_exact_is_string(const json_t *value)
+{
+    return json_is_string(value) && original_of(value) == NULL;
+}
+
 bool json_exact_equals(const json_t *value, json_int_t number)
 {
     const char *original = original_of(value);

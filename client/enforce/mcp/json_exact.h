@@ -17,5 +17,7 @@ json_t *json_exact_parse(struct slice text, size_t flags, json_error_t *fault);
 bool json_exact_write(const json_t *value, struct buf *out);
 /* Returns true if `value` is a number that equals `number`, such as 7 or 7.0. Accepts NULL. */
 bool json_exact_equals(const json_t *value, json_int_t number);
+/* Returns true for a JSON string. json_is_string is also true for a stored number. */
+bool json_exact_is_string(const json_t *value);
 
 #endif

@@ -114,6 +114,11 @@ class Everyday(unittest.TestCase):
         arguments = '{"a":[18446744073709551557,1875924584784080993,3,1.10,-0,1e400,0.1234567890123456789012345]}'
         self.assertIn(arguments, session.post('{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"mirror","arguments":%s}}' % arguments).text)
 
+    def test_a_number_is_not_used_as_a_reason(self):
+        agent = Agent(self.start("numbers"))
+        call(agent.session(), "pid", lapse_reason=1.5)
+        self.assertEqual(agent.grants("pid")[0].justification, "(the AI agent gave no reason)")
+
     def test_names_with_a_slash_a_colon_or_a_space_work_and_omitted_names_are_logged(self):
         gateway = self.start("names")
         agent = Agent(gateway)
