@@ -196,29 +196,6 @@ static bool has_rule(const struct policy *policy, const struct policy_rule *rule
     return false;
 }
 
-/* Returns true if a request under the policy is pending, or if the policy has too many grants to check. */
-static bool may_have_pending_requests(const struct store *store, struct slice policy)
-{
-    const struct index_list *list = index_find(store, INDEX_POLICY, policy);
-    if (list == NULL || list->count > LIMIT_BULK_REVOCATION_JUDGED)
-        return list != NULL;
-    for (uint32_t slot = list->head; slot != 0; slot = index_next(store, INDEX_POLICY, list->string, slot))
-        if (state_at(store, slot, store->time_ms) == GRANT_PENDING)
-            return true;
-    return false;
-}
-
-/* A policy's author may not be the only approver under it (apply_approve.c). The built-in rule and a removed policy
- * have no author, so a removal could bypass that check. */
-static const char *find_obstacle_in_removal(const struct store *store, struct slice caller, const struct policy *policy)
-{
-    if (store->objects.kinds[OBJECT_POLICY].n == 1)
-        return "remove the last policy";
-    if (accounts_same(store, policy->applied_by, caller) && may_have_pending_requests(store, policy->name))
-        return "remove their own policy while requests under it may be pending";
-    return NULL;
-}
-
 /* A policy outlasts its author's role grant. It is unknown whether one of its patterns matches the author, so any
  * access that it newly allows must require a second person. */
 static const char *find_obstacle_in_policy(const struct store *store, const struct command *command)
@@ -233,8 +210,8 @@ static const char *find_obstacle_in_policy(const struct store *store, const stru
         CHECK(lapse_is_ok(policy_decode(object->value, &was, NULL)));
     if (affects_admin_roles(was) || affects_admin_roles(policy))
         obstacle = "change a policy that allows or denies a role";
-    else if (policy == NULL && was != NULL)
-        obstacle = find_obstacle_in_removal(store, command->principal, was);
+    else if (policy == NULL && was != NULL && store->objects.kinds[OBJECT_POLICY].n == 1)
+        obstacle = "remove the last policy"; /* The built-in rule has no author for apply_approve.c to check. */
     for (uint32_t i = 0; obstacle == NULL && policy != NULL && i < policy->n_rules; i++)
         if ((policy->rules[i].automatic || policy->rules[i].self_approval) && !has_rule(was, &policy->rules[i]))
             obstacle = "add or change a rule that grants access without another person's approval";

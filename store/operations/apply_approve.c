@@ -19,6 +19,7 @@
 #include "store/operations/decision.h"
 #include "store/operations/waiting.h"
 #include "store/policy/basis.h"
+#include "store/policy/policy_decision.h"
 #include "store/tasks/task_requests.h"
 
 /* The current step, and the number of approvals that it still needs. */
@@ -80,18 +81,50 @@ static lapse_result check_turn(struct apply *apply, const struct grant *grant)
         turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for), SHOWN(caller));
 }
 
+static lapse_result check_login(struct apply *apply, const struct grant *grant)
+{
+    const struct command *command = apply->command;
+    struct login login;
+    bool found = store_login_of_caller(apply->store, command->principal, command->login, &login);
+    return login_meets(found ? &login : NULL, grant->login_within_ms, grant->login_by, apply->now_ms,
+                       apply_error(apply));
+}
+
+/* Returns true if the current version of the request's policy would give the same access after the caller's approval
+ * alone. */
+static bool is_allowed_by_current_version(struct apply *apply, const struct grant *grant)
+{
+    const struct command *command = apply->command;
+    struct grant current;
+    struct login login;
+    const struct principal approver = groups_of_caller(apply->store, command->principal, command->login, &login);
+    return policies_decide_again(apply, grant, &current) && grant_approvals_needed(&current) <= 1 &&
+           principal_is_in_any(turn_of(&current).approvers, &approver) && current.token_rule == grant->token_rule &&
+           current.delegation_depth >= grant->delegation_depth && (current.self_approval || !grant->self_approval) &&
+           slice_equal(current.binding.spiffe_id, grant->binding.spiffe_id) &&
+           lapse_is_ok(check_login(apply, &current));
+}
+
 /* Rejects an approval by the policy's author if it would be the only one, unless the author is a standing operator. The
  * cluster cannot tell which workloads a person controls, so a temporary operator could otherwise write a rule for their
- * own workload and approve its request. The starter policy, which predates cluster time, has no real author. */
+ * own workload and approve its request. The starter policy, which predates cluster time, has no real author.
+ *
+ * The author of a replaced or removed version is not stored and may be the caller, so the current version must allow
+ * such a request too. */
 static lapse_result check_author(struct apply *apply, const struct grant *grant)
 {
     const struct store *store = apply->store;
     const struct command *command = apply->command;
-    const struct policy *policy = policies_find(store, grant->policy);
-    const bool needs_several = grant->n_steps > 1 || (grant->n_steps == 1 && grant->steps[0].count > 1);
-    if (policy == NULL || policy->applied_ms <= 1 || needs_several ||
-        !accounts_same(store, policy->applied_by, command->principal) ||
+    if (grant->policy_version == 0 || grant_approvals_needed(grant) > 1 ||
         (store_standing_roles(store, command->principal, command->login, apply->now_ms) & ROLE_OPERATOR) != 0)
+        return lapse_ok();
+    const struct policy *policy = policies_find(store, grant->policy);
+    if (policy == NULL || (policy->version != grant->policy_version && !is_allowed_by_current_version(apply, grant)))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "policy %.*s was %s after this request and no longer allows this approval; request the grant "
+                          "again, or ask an approver who is a standing operator",
+                          SHOWN(grant->policy), policy == NULL ? "removed" : "changed");
+    if (policy->applied_ms <= 1 || !accounts_same(store, policy->applied_by, command->principal))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "%.*s applied policy %.*s and is not a standing operator, so another person must approve "
@@ -121,15 +154,6 @@ static void add_approval(struct apply *apply, uint32_t slot, bool last)
     uint32_t i = store_record(store, slot)->n_approvals;
     approvals_add(store, slot, &approval, last);
     index_add_approval(store, slot, i);
-}
-
-static lapse_result check_login(struct apply *apply, const struct grant *grant)
-{
-    const struct command *command = apply->command;
-    struct login login;
-    bool found = store_login_of_caller(apply->store, command->principal, command->login, &login);
-    return login_meets(found ? &login : NULL, grant->login_within_ms, grant->login_by, apply->now_ms,
-                       apply_error(apply));
 }
 
 lapse_result apply_approve(struct apply *apply)

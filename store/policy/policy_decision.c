@@ -183,23 +183,59 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
     return basis_fill(apply, decision.rule, &request, terms);
 }
 
+/* Holds the logins that a stored request borrows. */
+struct request_logins {
+    struct login login, requester, subject, responsible;
+};
+
+/* Returns the request for a stored grant, with the current logins and groups of its principals. */
+static struct policy_request stored_request(const struct store *store, const struct grant *grant, int64_t now_ms,
+                                            struct request_logins *logins)
+{
+    return (struct policy_request){
+        .requester = grant->requester,
+        .terms = grant,
+        .now_ms = now_ms,
+        .passes_on = !grant_id_is_zero(grant->parent),
+        .login = store_login(store, grant->requester, (struct slice){0}, &logins->login) ? &logins->login : NULL,
+        .groups = groups_of(store, grant->requester, &logins->requester),
+        .subject_groups = groups_of(store, grant->subject, &logins->subject),
+        .responsible_groups = groups_of_responsible(store, grant, &logins->responsible)};
+}
+
 /* Evaluates the request as it was submitted, but with the requester's current groups. */
 lapse_result policies_confirm(struct apply *apply, const struct grant *grant)
 {
     const struct policy_index *index = apply->store->policies;
     struct grant terms = *grant;
-    struct login login, requester, subject, responsible;
+    struct request_logins logins;
     terms.policy = (struct slice){0};
-    const struct policy_request request = {
-        .requester = grant->requester,
-        .terms = &terms,
-        .now_ms = grant->requested_ms,
-        .passes_on = !grant_id_is_zero(grant->parent),
-        .login = store_login(apply->store, grant->requester, (struct slice){0}, &login) ? &login : NULL,
-        .groups = groups_of(apply->store, grant->requester, &requester),
-        .subject_groups = groups_of(apply->store, grant->subject, &subject),
-        .responsible_groups = groups_of_responsible(apply->store, grant, &responsible)};
+    const struct policy_request request = stored_request(apply->store, &terms, grant->requested_ms, &logins);
     return index == NULL
                ? lapse_ok()
                : policy_confirm((const struct policy *const *)index->policies, index->n, &request, apply_error(apply));
+}
+
+/* Counts the usage without the pending request that is being evaluated. */
+static void count_other_usage(void *arg, const struct policy_request *request, const struct policy *policy,
+                              const struct policy_rule *rule, struct policy_usage *usage)
+{
+    count_usage(arg, request, policy, rule, usage);
+    usage->concurrent -= usage->concurrent > 0;
+    usage->requests -= usage->requests > 0 && request->terms->requested_ms > request->now_ms - rule->limits.window_ms;
+}
+
+bool policies_decide_again(struct apply *apply, const struct grant *grant, struct grant *terms)
+{
+    const struct policy_index *index = apply->store->policies;
+    const struct policy_lookups lookups = {&(struct lookup_context){.apply = apply}, is_eligible, count_other_usage};
+    struct request_logins logins;
+    struct policy_decision decision;
+    const struct policy_request request = stored_request(apply->store, grant, apply->now_ms, &logins);
+    if (index == NULL || !lapse_is_ok(policy_decide((const struct policy *const *)index->policies, index->n, &request,
+                                                    &lookups, &decision, NULL)))
+        return false;
+    *terms = *grant;
+    fill_from_rule(apply, &decision, &request, terms);
+    return true;
 }

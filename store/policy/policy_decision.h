@@ -14,5 +14,9 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms) LAPSE_MUS
 /* Re-evaluates a request that waited for its subject's groups. Returns PERMISSION_DENIED if no rule allows it with
  * those groups. */
 lapse_result policies_confirm(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;
+/* Evaluates a pending request as if it were submitted now under the current version of its policy. Returns true if a
+ * rule allows it, and sets `terms` to the grant with that rule's requirements. The slices are valid until the next
+ * apply. */
+bool policies_decide_again(struct apply *apply, const struct grant *grant, struct grant *terms);
 
 #endif

@@ -178,7 +178,7 @@ const char *policy_effect_description(enum policy_effect effect, const struct la
     case POLICY_STAYS:
         return "still allowed";
     case POLICY_OUTLIVES:
-        return pending ? "no longer allowed; can still be approved"
+        return pending ? "no longer allowed; can still be approved (a single approver must be a standing operator)"
                        : "no longer allowed; stays active until its deadline";
     case POLICY_ENDS:
         return pending ? "no longer allowed; will be cancelled" : "no longer allowed; will be revoked";

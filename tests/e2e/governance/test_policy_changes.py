@@ -83,7 +83,6 @@ class Approvals(PolicyTest):
         single, double, usual = (self.request("dev2", resource) for resource in ("db/a", "host/a", "web/a"))
 
         self.assertIn("not a standing operator", cluster.said("dev1", "approve", single, code=2))
-        self.assertIn("may be pending", cluster.said("dev1", "policy", "remove", "own", code=2))
         cluster.lapse("dev1", "drop", role)
         cluster.lapse("dev1", "approve", single, code=2)
         for user, grant in ("dev1", double), ("dev1", usual), ("oncall", single), ("oncall", double):
@@ -92,6 +91,44 @@ class Approvals(PolicyTest):
 
         cluster.lapse("operator", "cluster", "roles", "set", "user:operator", "operator", "approver")
         cluster.lapse("operator", "approve", self.request("dev2", "web/b"))
+
+    def test_replacing_or_removing_a_policy_does_not_let_its_author_approve_alone(self):
+        cluster = self.cluster
+        job = f"spiffe://{DOMAIN}/job/own"
+
+        def job_rule(resource, **more):
+            return rule(resource, "user:dev2", f"{resource}/*", subjects=[job], **more)
+
+        self.apply(self.write("roles", rule("operators", "user:dev1", "lapse/roles/operator")))
+        cluster.lapse("operator", "cluster", "roles", "set", "user:dev1", "requester", "approver")
+        cluster.lapse("operator", "cluster", "roles", "set", "user:operator", "operator", "approver")
+        cluster.lapse("oncall", "approve", self.request("dev1", "lapse/roles/operator", "use"))
+        stricter = {"shorter": {"max_duration": "1m"}, "twice": {"approval": {"steps": [{"count": 2}]}},
+                    "named": {"approval": {"steps": [{"approvers": ["user:oncall"]}]}}, "eligible": {"eligibility": "required"},
+                    "tokenless": {"token": "forbidden"}}
+        self.apply(self.write("own", *map(job_rule, [*stricter, "dropped"])), "dev1")
+        grants = {name: self.request("dev2", f"{name}/a", subject=job) for name in [*stricter, "dropped"]}
+
+        self.apply(self.write("own", *(job_rule(name, **more) for name, more in stricter.items())))
+        for name, grant in grants.items():
+            with self.subTest(replaced=name):
+                self.assertIn("policy own was changed", cluster.said("dev1", "approve", grant, code=2))
+
+        for remover in "operator", "dev1":
+            self.apply(self.write("brief", job_rule("db")), "dev1")
+            grant = self.request("dev2", "db/a", subject=job)
+            cluster.lapse(remover, "policy", "remove", "brief")
+            self.assertIn("policy brief was removed", cluster.said("dev1", "approve", grant, code=2))
+        cluster.lapse("operator", "approve", grant)
+        self.assertEqual(self.states(grant), ["ACTIVE"])
+
+    def test_an_unrelated_change_does_not_affect_a_pending_request(self):
+        limited = rule("web", "user:dev2", "web/*", limits={"concurrent": 1, "requests": 1, "window": "1h"})
+        self.apply(self.write("usual", limited))
+        grant = self.request("dev2", "web/a")
+        self.apply(self.write("usual", limited, rule("logs", "user:dev2", "log/*")))
+        self.cluster.lapse("oncall", "approve", grant)
+        self.assertEqual(self.states(grant), ["ACTIVE"])
 
     def test_a_temporary_operator_cannot_restore_the_built_in_rule(self):
         self.apply(self.write("roles", rule("operators", "user:dev1", "lapse/roles/operator")))

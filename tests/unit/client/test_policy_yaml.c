@@ -619,7 +619,8 @@ Test(policy_diff, predicts_the_effect_on_a_live_grant)
     expect_eq(policy_effect_of(&end.policy, &pending), POLICY_ENDS);
     expect_str_eq(policy_effect_description(POLICY_ENDS, &active), "no longer allowed; will be revoked");
     expect_str_eq(policy_effect_description(POLICY_ENDS, &pending), "no longer allowed; will be cancelled");
-    expect_str_eq(policy_effect_description(POLICY_OUTLIVES, &pending), "no longer allowed; can still be approved");
+    expect_str_eq(policy_effect_description(POLICY_OUTLIVES, &pending),
+                  "no longer allowed; can still be approved (a single approver must be a standing operator)");
     policy_file_free(&same);
     policy_file_free(&other);
     policy_file_free(&end);
