@@ -318,7 +318,7 @@ Test(store_eligibility, a_request_finds_it_by_the_member_and_by_prefixes)
     expect(finds_eligibility(store, "user:auditor", "db/prod/orders", "short"));
     expect(finds_eligibility(store, "spiffe://example.org/workload/proxy1", "db/prod/orders", "hosts"));
     expect(finds_eligibility(store, "spiffe://example.org/workload/proxy1", "any/x", "any"));
-    expect(finds_eligibility(store, "user:outsider", "db/prod/orders", ""));
+    expect(finds_eligibility(store, "user:visitor", "db/prod/orders", ""));
     expect(finds_eligibility(store, "user:dev10", "db/prod/orders", ""));
     store_free(store);
 }
