@@ -63,6 +63,27 @@ Test(guard_moves, at_its_deadline_a_session_moves_to_another_grant_and_the_move_
     close_session(&f, session);
 }
 
+Test(guard_moves, an_explicit_move_requires_a_cached_grant_that_allows_the_query_for_longer)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    begin(&f);
+    const int64_t deadline_ms = fake_edge_time_ms(f.edge) + 3600 * 1000;
+    put_grant(&f, write_grant_spec(2, deadline_ms));
+    struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "write", &decision);
+    put_grant(&f, write_grant_spec(3, deadline_ms - 1));
+    put_grant(&f,
+              (struct fake_grant){.number = 4, .state = GRANT_ACTIVE, .action = "drop", .deadline_ms = deadline_ms + 1});
+    put_grant(&f, write_grant_spec(5, deadline_ms + 1));
+    expect(!lapse_guard_session_move(session, fake_edge_id(3)), "an earlier deadline");
+    expect(!lapse_guard_session_move(session, fake_edge_id(4)), "another action");
+    expect(!lapse_guard_session_move(session, fake_edge_id(6)), "an unknown grant");
+    expect(lapse_guard_session_move(session, fake_edge_id(5)));
+    (void)end_grant(&f, 2, GRANT_REVOKED);
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    close_session(&f, session);
+}
+
 Test(guard_moves, sessions_of_a_completed_grant_move_to_another_grant)
 {
     struct fixture f;

@@ -198,7 +198,7 @@ Test(policy_yaml, a_contradiction_is_reported_with_its_position_and_yaml_keys)
         {RULE "    max_duration: 60d\n", "p.yaml:6:19: ", "rule r: max_duration: must be"},
         {RULE "    deny: true\n    binding: [network]\n",
          "p.yaml:7:14: ", "rule r: binding: cannot be combined with deny"},
-        {RULE "    review: {within: 2h}\n", "p.yaml:6:22: ", "rule r: review.within: only break-glass"},
+        {RULE "    review: {within: 2h}\n", "p.yaml:6:22: ", "rule r: review.within: applies only to break-glass"},
         {RULE "    approval: {automatic: true, self: true}\n", "p.yaml:6:39: ", "approval.self: cannot be combined"},
         {RULE "    approval:\n      steps:\n        - {count: 1}\n        - {approvers: [user:a, user:a]}\n",
          "p.yaml:9:11: ", "approval.steps: "},
