@@ -121,11 +121,11 @@ static inline bool read_id_text(const struct wire_field *field, size_t max, stru
 /* Reads a number into a member of any integer type, and fails if it does not fit. */
 #define READ_NUMBER(field, wire, max, member)                                                                          \
     ({                                                                                                                 \
-        __typeof__(&(member)) destination = &(member);                                                                       \
+        __typeof__(&(member)) destination = &(member);                                                                 \
         uint64_t number = (field)->value;                                                                              \
-        *destination = (__typeof__(*destination))number;                                                                           \
-        (field)->type == (wire) && number > 0 && number <= (uint64_t)(max) && (uint64_t)*destination == number &&            \
-            (sizeof *destination < 8 || (__typeof__(*destination))-1 > 0 || number <= INT64_MAX);                                  \
+        *destination = (__typeof__(*destination))number;                                                               \
+        (field)->type == (wire) && number > 0 && number <= (uint64_t)(max) && (uint64_t)*destination == number &&      \
+            (sizeof *destination < 8 || (__typeof__(*destination))-1 > 0 || number <= INT64_MAX);                      \
     })
 
 static inline bool read_moment(const struct wire_field *field, int64_t *value)
@@ -134,7 +134,8 @@ static inline bool read_moment(const struct wire_field *field, int64_t *value)
     return field->type == WIRE_VARINT && *value != 0 && *value >= -LIMIT_TIME_MS_MAX && *value <= LIMIT_TIME_MS_MAX;
 }
 
-/* Extends a list that stays encoded by the field from `at` to `end`. */
+/* Adds the field between `at` and `end` to a repeated field that is kept in encoded form, by extending the slice
+ * `list`. */
 static inline bool read_item(struct slice *list, uint32_t *n, const uint8_t *at, const uint8_t *end)
 {
     if ((*n)++ == 0)

@@ -9,7 +9,8 @@
 
 #define ECHO_MAX 128
 
-/* Functions that read members. jansson has already rejected \u0000 in strings. */
+/* Functions that read the members of a JSON object. They need not check for \u0000 in strings, because jansson has
+ * already rejected it. */
 
 static lapse_result read_object(const json_t *from, const char *key, const json_t **object, struct lapse_error *error)
 {

@@ -21,7 +21,7 @@
 
 /* A parsed request, which owns its strings. A string is empty if the request omitted it. */
 struct authzen_request {
-    char subject[LIMIT_SUBJECT + 1]; /* Empty only with a token. */
+    char subject[LIMIT_SUBJECT + 1]; /* Empty only if the request has a bearer token. */
     char resource[LIMIT_PATH + 1];
     char action[LIMIT_ACTION + 1];
     char spiffe_id[LIMIT_PRINCIPAL + 1];

@@ -1,5 +1,5 @@
 /* Converts requests field by field, in the order of the schema. The sizes of the generated arrays enforce the limits,
- * so they are not checked again here. A test compares those sizes with the limits.h headers. */
+ * so the limits are not checked again here. A test compares those sizes with the limits.h headers. */
 #include "proto/api/convert.h"
 
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Walks the encoded message along the schema, which has the field names, and nanopb's descriptor, which has the limits.
- * It runs only after a message was rejected. The depth of the schema bounds the recursion. */
+ * This code runs only after a message was rejected. The depth of the schema bounds the recursion. */
 #include "proto/api/decode_fault.h"
 
 #include <pb_common.h>

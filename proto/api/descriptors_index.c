@@ -80,7 +80,8 @@ static bool strip_component(struct slice name, struct slice *path)
     return true;
 }
 
-/* Returns true if `path` names an element in the field `number` of `scope`, or a nested element that `inside` finds. */
+/* Returns true if `path` names an element in the field `number` of `scope`, or an element nested in one of those, as
+ * determined by the callback `inside`. */
 static bool scope_declares(struct slice scope, uint32_t number, struct slice path,
                            bool (*inside)(struct slice element, struct slice rest))
 {

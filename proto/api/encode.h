@@ -45,8 +45,8 @@ static inline lapse_result proto_written(const struct wire_writer *writer)
 
 lapse_result proto_encode_grant(const struct grant *grant, struct buf *out) LAPSE_MUST_USE;
 
-/* The following functions encode the kinds of lapse.v1.WatchResponse. Those with a position send its revision and
- * time. */
+/* The following functions encode the kinds of lapse.v1.WatchResponse. The functions with a `position` argument encode
+ * its revision and time. */
 /* `event` is a lapse.v1.Event as the store encoded it (proto/command/event.h), and `hash` is the audit chain's hash
  * after that event. */
 lapse_result proto_encode_watch_event(uint64_t epoch, struct slice event, struct slice hash,
@@ -60,7 +60,7 @@ lapse_result proto_encode_watch_snapshot_end(const struct position *position, st
 lapse_result proto_encode_watch_resync(uint64_t epoch, const char *reason, struct buf *out) LAPSE_MUST_USE;
 
 /* Appends an encoded object as an item of a list such as ListPoliciesResponse or ListLocksResponse. These lists differ
- * only in the type of their items, so list_policies_response encodes the other fields for all of them. */
+ * only in the type of their items, so list_policies_response encodes the remaining fields of every such response. */
 lapse_result proto_encode_object(struct slice value, struct buf *out) LAPSE_MUST_USE;
 
 #endif

@@ -90,8 +90,8 @@ static void on_check(struct grpc_call *call, struct slice request)
         grpc_call_reply(call, status_message(current_status(), message));
 }
 
-/* Sends the status if it has changed. Only changes are queued, and they are rare. A watcher that does not read needs
- * only the latest status. */
+/* Sends the status if it has changed. The send queue grows slowly, because changes are rare. A client that does not
+ * read its stream needs only the latest status. */
 static void send_status(struct watcher *watcher, enum serving_status status)
 {
     uint8_t message[2];
@@ -117,7 +117,7 @@ static void on_watch(struct grpc_call *call, struct slice request)
     watcher->call = call;
     grpc_call_set_data(call, watcher);
     if (!is_served(service)) {
-        /* Do not add the watcher to the list, because this status never changes. */
+        /* Do not add the watcher to the list, because the status of an unknown service never changes. */
         send_status(watcher, STATUS_SERVICE_UNKNOWN);
         return;
     }

@@ -135,8 +135,8 @@ static struct wire_field find_field(struct slice message, uint32_t number)
     return found;
 }
 
-/* Records whether the watch starts from now. If it resumes or starts with a snapshot, `created` is not a position that
- * the client has reached, and gets no ID. */
+/* Records whether the watch starts from now. If the watch resumes or starts with a snapshot, its first message
+ * (`created`) is not a position that the client has reached, and gets no event ID. */
 static void watch_begin(struct json_stream *stream, struct slice request)
 {
     stream->from_now = find_field(request, lapse_v1_WatchRequest_epoch_tag).value == 0 &&
@@ -183,8 +183,8 @@ static void tail_begin(struct json_stream *stream, struct slice request)
     stream->sent_revision = from > 0 ? from - 1 : 0;
 }
 
-/* Writes the message's revision as the ID. A signed head may refer to an older record; it then gets no ID, so that IDs
- * never decrease. */
+/* Writes the message's revision as the server-sent event's ID. A signed head that refers to an older record gets no ID,
+ * so that IDs never decrease. */
 static bool tail_id(struct json_stream *stream, struct slice message, char id[ID_SIZE])
 {
     struct slice record = find_field(message, lapse_v1_TailResponse_record_tag).bytes;

@@ -1,4 +1,5 @@
-/* Writes JSON in one pass over the fields. It fails on any unusual encoding, which json_write.c then handles.
+/* Writes JSON in one pass over the fields. This writer fails on any non-canonical encoding, which json_write.c then
+ * handles.
  *
  * This second writer exists for speed. For 10,000 records, `time lapse audit export` shows 0.14 s of CPU time with it
  * and 0.42 s with jansson's tree alone. For `time lapse audit verify`, the figures are 0.12 s and 0.38 s. */
@@ -14,7 +15,7 @@
 struct writing {
     struct buf *out;
     bool plain;
-    bool failed; /* Once set, it stays set. */
+    bool failed; /* Set at the first error, and never cleared. */
 };
 
 static void put_raw(struct writing *writing, const void *text, size_t len)

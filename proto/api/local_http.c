@@ -48,7 +48,7 @@ static bool is_accepted(const char *host, const char *hosts)
 lapse_result local_http_check(const struct local_http_caller *caller, const char *hosts, struct lapse_error *error)
 {
     const char *origin = caller->origin == NULL ? NULL : strstr(caller->origin, "://");
-    /* Accept a missing Host header. Browsers always send it, but health checks with HTTP/1.0 do not. */
+    /* Accept a missing Host header. Browsers always send the header, but health checks with HTTP/1.0 do not. */
     if (caller->host != NULL && !is_accepted(caller->host, hosts))
         return lapse_fail(
             error, LAPSE_PERMISSION_DENIED,

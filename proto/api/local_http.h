@@ -1,13 +1,13 @@
 /* Protects an unauthenticated HTTP endpoint on this machine from web pages. Has no state.
  *
  * A browser on the same machine connects to loopback on behalf of any page. A page from another site can send simple
- * requests without a preflight. With DNS rebinding, which points its name to 127.0.0.1, it can send any request and
- * read the response. A page cannot freely choose the following headers, so the server checks them:
+ * requests without a preflight. With DNS rebinding, which points the site's name to 127.0.0.1, a page can send any
+ * request and read the response. A page cannot freely choose the following headers, so the server checks them:
  * - Host must be a loopback name or address, or a configured name. This prevents DNS rebinding.
  * - Origin and Sec-Fetch-Site must not indicate another site. This blocks simple requests.
  * - Content-Type must be application/json (authzen_is_json), which requires a preflight.
  *
- * Unix sockets need no such checks, because pages cannot reach them. */
+ * Unix sockets need no header checks, because web pages cannot connect to them. */
 #ifndef LAPSE_PROTO_API_LOCAL_HTTP_H
 #define LAPSE_PROTO_API_LOCAL_HTTP_H
 

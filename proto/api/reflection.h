@@ -11,8 +11,8 @@
 #define REFLECTION_METHODS 2
 extern const struct grpc_method reflection_methods[REFLECTION_METHODS];
 
-/* Appends the response to one ServerReflectionRequest. Returns INVALID_ARGUMENT if the request is malformed. It is
- * exported for tests. */
+/* Appends the response to one ServerReflectionRequest. Returns INVALID_ARGUMENT if the request is malformed. The
+ * function is exported for tests. */
 lapse_result reflection_respond(struct slice request, struct buf *out, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

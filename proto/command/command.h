@@ -22,7 +22,7 @@
 #include "proto/command/fields.h"
 #include "proto/commands.h"
 
-/* Roles as a bit set. A principal without a binding has no role, and its calls are denied. */
+/* Roles as a bit set. A principal to which no role is assigned has all its calls denied. */
 enum role {
     ROLE_REQUESTER = 1 << 0,
     ROLE_APPROVER = 1 << 1,
@@ -42,12 +42,13 @@ int random_id_compare(const void *a, const void *b);
 enum receipt_level {
     RECEIPT_ENFORCED = 1, /* The point denies access, and its sessions are terminated. */
     RECEIPT_FAILED = 2,   /* The point denies access, but a session may still be open. */
-    /* The following levels never occur in a command. */
-    RECEIPT_LEASE_EXPIRED = 3, /* Its lease expired, and the instance has ended. */
-    RECEIPT_LEFT = 4,          /* It deregistered, and the instance has ended. */
-    /* It denies access but does not terminate sessions. In a progress report, the termination may be in progress. */
+    /* The levels from RECEIPT_LEASE_EXPIRED on never occur in a command. */
+    RECEIPT_LEASE_EXPIRED = 3, /* The point's lease expired, and its instance was removed. */
+    RECEIPT_LEFT = 4,          /* The point deregistered, and its instance was removed. */
+    /* The point denies access but does not terminate sessions. In a progress report, the termination may be in
+     * progress. */
     RECEIPT_RECEIVED = 5,
-    RECEIPT_WAITING = 6 /* It has not confirmed yet. Occurs only in progress reports. */
+    RECEIPT_WAITING = 6 /* The point has not confirmed yet. Occurs only in progress reports. */
 };
 
 /* One receipt of COMMAND_RECORD_RECEIPTS. */
@@ -56,8 +57,9 @@ struct receipt {
     struct random_id instance;
     enum receipt_level level;
     int64_t time_ms; /* Cluster time at which the leader determined the receipt. */
-    /* The next three members are set only in responses. They are the reason of a matching exposure, the point's ID and,
-     * for RECEIPT_WAITING, the maximum time until the level is known. */
+    /* `reason`, `point` and `left_ms` are set only in responses. `reason` comes from an exposure that affects the
+     * barrier, and `point` is the point's ID. For RECEIPT_WAITING, `left_ms` is the maximum remaining time until the
+     * point has a final receipt. */
     struct slice reason;
     struct slice point;
     uint32_t left_ms;

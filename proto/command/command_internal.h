@@ -7,7 +7,7 @@
 bool request_key_is_zero(const struct request_key *key);
 
 /* Returns the hash that distinguishes a retry from a different command with the same key. commands.ini lists the fields
- * that it omits. Snapshots and digests contain the hash, so all nodes must compute the same value. */
+ * that the hash omits. Snapshots and digests contain the hash, so all nodes must compute the same value. */
 uint32_t command_content_hash(const struct command *command);
 
 #endif

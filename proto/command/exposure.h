@@ -9,17 +9,21 @@
 
 /* Maximum encoded size of the sessions in one ExposureReport. */
 #define LIMIT_EXPOSURE_REPORT_BYTES (16u * 1024)
-/* Maximum number of grants that one reported session names: its own, and those that it has moved away from. */
+/* Maximum number of grants that one reported session names: its current grant, and the grants under which it ran
+ * earlier. */
 #define LIMIT_EXPOSURE_SESSION_GRANTS 8u
-/* Maximum number of grants that one exposure lists. An exposure with more is widened. */
+/* Maximum number of grants that one exposure lists. An exposure with more grants lists none, and affects its whole
+ * scope instead. */
 #define LIMIT_EXPOSURE_GRANTS 128u
-/* Maximum length of all locations of an enforcement point together. */
+/* Maximum total length of an enforcement point's locations, the hosts or databases where its sessions run. */
 #define LIMIT_LOCATIONS (6u * 1024)
-/* Maximum length of a location's name. */
+/* Maximum length of the name of a location, such as a host or database where an enforcement point's sessions run. */
 #define LIMIT_LOCATION_NAME 256u
-/* Lowest value for an enforcement point's maximum duration of work. */
+/* Lowest value for `max_work_ms`, the time for which work can continue after its enforcement point lost control of
+ * it. */
 #define LIMIT_MAX_WORK_MS_MIN 1000u
-/* Highest value for an enforcement point's maximum duration of work. */
+/* Highest value for `max_work_ms`, the time for which work can continue after its enforcement point lost control of
+ * it. */
 #define LIMIT_MAX_WORK_MS_MAX (30u * 24 * 3600 * 1000)
 /* Maximum time for which an enforcement point keeps existing sessions after its lease has expired. */
 #define LIMIT_MAX_STALE_MS (30u * 24 * 3600 * 1000)
@@ -94,18 +98,19 @@ struct exposure_selector {
     struct slice subject, resource, point;
 };
 
-/* The numbers are those of the disk format. */
+/* The ways in which a selector describes the access that a command ends. The numbers are those of the disk format. */
 enum selector_kind {
-    SELECT_GRANT = 1,         /* `grant` with its extensions */
-    SELECT_FILTER = 2,        /* `filter`; with `disallowed`, only the grants that their policy no longer allows */
-    SELECT_SUBJECT_LOCK = 3,  /* `filter.person` */
-    SELECT_RESOURCE_LOCK = 4, /* `filter.resource` */
-    SELECT_LOGOUT = 5,        /* the logins of `filter.person`; with `login`, only that one */
-    SELECT_HOLD = 6,          /* the grants that `by` revoked between the barrier's ID and its revision */
-    SELECT_LEAVERS = 7        /* the people whom the confirmed hold has disabled */
+    SELECT_GRANT = 1, /* Selects `grant` and its extensions. */
+    /* Selects the grants that match `filter`; with `disallowed`, only those that their policy no longer allows. */
+    SELECT_FILTER = 2,
+    SELECT_SUBJECT_LOCK = 3,  /* Selects all access of `filter.person`. */
+    SELECT_RESOURCE_LOCK = 4, /* Selects all access to `filter.resource`. */
+    SELECT_LOGOUT = 5,        /* Selects the logins of `filter.person`; with `login`, only that login. */
+    SELECT_HOLD = 6, /* Selects the grants that the operator `by` revoked between the barrier's ID and its revision. */
+    SELECT_LEAVERS = 7 /* Selects the people who were disabled when an operator confirmed a mass revocation. */
 };
 
-/* The access that a command ends. */
+/* Describes which access a revocation, lock or logout ends. */
 struct selector {
     enum selector_kind kind;
     struct grant_id grant;
@@ -117,7 +122,7 @@ struct selector {
     struct person_names person_names, responsible_names;
 };
 
-/* Returns the outcome of a command whose selector matches an exposure of this kind. */
+/* Returns the outcome of a revocation or lock that an exposure of this kind affects. */
 static inline enum outcome exposure_outcome(enum exposure_kind kind)
 {
     const bool has_failed = kind == EXPOSURE_SESSION || kind == EXPOSURE_TRUNCATED || kind == EXPOSURE_UNCONFIRMED;
@@ -141,7 +146,8 @@ lapse_result locations_validate(struct slice locations, struct slice scope, stru
 /* The number of the field lapse.v1.Registration.locations. nanopb ignores that field, and generates no tag for it. */
 #define REGISTRATION_LOCATIONS_TAG 15
 
-/* These decode and validate a message. They fail with INVALID_ARGUMENT, and then leave the output untouched. */
+/* exposure_report_decode() and exposure_selector_decode() decode and validate a message. They fail with
+ * INVALID_ARGUMENT, and then leave the output untouched. */
 lapse_result exposure_report_decode(struct slice bytes, struct exposure_report *report,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result exposure_selector_decode(struct slice bytes, struct exposure_selector *selector,

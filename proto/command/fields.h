@@ -25,9 +25,9 @@ struct store_filter {
 /* The existing sessions that a point terminates when access ends. The numbers are those of lapse.v1.TerminationMode. */
 enum termination_mode {
     TERMINATION_NONE = 0,
-    TERMINATION_WHILE_RUNNING = 1, /* All sessions, while its process runs. */
-    TERMINATION_ALWAYS = 2,        /* All sessions, even if its lease expires or its process dies. */
-    TERMINATION_CANCEL_ONLY = 3    /* It can only request that a server cancels the work. */
+    TERMINATION_WHILE_RUNNING = 1, /* Terminates all sessions, but only while the point's process runs. */
+    TERMINATION_ALWAYS = 2,        /* Sessions end even if the point's lease expires or its process dies. */
+    TERMINATION_CANCEL_ONLY = 3    /* The point can only request that a server cancels the work. */
 };
 
 /* The numbers are those of lapse.v1.ToolCallOutcome. */
@@ -43,14 +43,14 @@ enum point_end {
     POINT_END_LEASE_EXPIRED = 1,
     POINT_END_LEFT = 2,
     POINT_END_FENCED = 3,
-    POINT_END_LEFT_OPEN = 4 /* As POINT_END_LEFT, but a session that it admitted is still open. */
+    POINT_END_LEFT_OPEN = 4 /* As POINT_END_LEFT, but a session that the point admitted is still open. */
 };
 
 /* The numbers are those of lapse.v1.ReviewVerdict. */
 enum review_verdict { REVIEW_JUSTIFIED = 1, REVIEW_MISUSED = 2 };
 
-/* What happens to live grants when cluster time is ahead of the real time. They would last longer than intended, by as
- * much as the time was ahead. The numbers are those of lapse.disk.v1.TimeCorrectionGrants. */
+/* What happens to live grants when cluster time is ahead of the real time. These grants would last longer than
+ * intended, by as much as the time was ahead. The numbers are those of lapse.disk.v1.TimeCorrectionGrants. */
 enum time_grants {
     TIME_GRANTS_UNSPECIFIED = 0, /* The command fails if any grant is approved or active. */
     TIME_GRANTS_KEEP = 1,

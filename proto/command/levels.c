@@ -12,8 +12,8 @@ uint32_t level_of_field(const struct message_layout *message, uint32_t number)
     return LEVEL_FIRST;
 }
 
-/* Returns the lowest level that allows all fields of an encoded message. An unknown field gets the newest level, whose
- * decoder rejects it. */
+/* Returns the lowest level that allows all fields of an encoded message. An unknown field counts as the newest level;
+ * the decoder rejects such a field in any case. */
 static uint32_t level_of_message(const struct message_layout *message, struct slice bytes)
 {
     struct wire_reader reader = wire_reader(bytes);

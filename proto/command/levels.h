@@ -12,7 +12,8 @@
 #include "base/result.h"
 
 /* The level of release 0.5.0. Releases 0.1 to 0.4 had their own levels 1 to 4. The versions of the disk formats and
- * protocols are checked before any level is read, so the two numberings never meet. */
+ * protocols are checked before any level is read, so a level of the old numbering is never compared with one of the new
+ * numbering. */
 #define LEVEL_FIRST 1u
 
 /* The error message of a node that is too old. The arguments are the cluster's level and the node's highest level. */
@@ -27,7 +28,7 @@ struct level_field {
     uint32_t number;
     uint32_t level;
 };
-/* Terminated by an entry without a message. */
+/* The feature levels of fields. The list is terminated by an entry without a message. */
 extern const struct level_field level_fields[];
 /* Returns the highest level that this release supports. */
 uint32_t level_newest(void);

@@ -1,8 +1,8 @@
 /* The feature level of each field that a command can contain.
  *
  * A new command or field stops the build here until it has a level. If the newest level has not been released, the
- * field can join it; otherwise it needs a new level. A released level never changes, because nodes use it to determine
- * what older nodes can decode. */
+ * field can be assigned to that level; otherwise the field needs a new level. A released level never changes, because
+ * nodes use it to determine what older nodes can decode. */
 #include "base/check.h"
 #include "proto/command/command.h"
 #include "proto/command/levels.h"
@@ -15,7 +15,8 @@
 
 #define ATTRIBUTE(number, level) {&layout_disk_grant_terms, number, level},
 
-/* All other fields, for example {&layout_policy_rule, 38, 2} for field 38 of PolicyRule at level 2. */
+/* The levels of the fields that FIRST_LEVEL_FIELDS does not count, for example {&layout_policy_rule, 38, 2} for field
+ * 38 of PolicyRule at level 2. */
 const struct level_field level_fields[] = {
     GRANT_ATTRIBUTE_LEVELS(ATTRIBUTE) /* Add fields here. */
     {NULL, 0, 0},

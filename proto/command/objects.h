@@ -1,9 +1,9 @@
-/* Objects, such as policies and locks, govern requests and access. They are few and small compared with the grants.
+/* Objects, such as policies and locks, govern requests and access. Objects are few and small compared with the grants.
  * Each has a name and a value, which is usually an encoded lapse.v1 message. The module of its kind (struct
  * object_module) interprets the value.
  *
  * The objects of each kind are sorted by name, and one heap orders all objects by due time. Objects are immutable, so a
- * view can share their bytes. A change creates a new object. */
+ * snapshot that is being written can share their bytes. A change creates a new object. */
 #ifndef LAPSE_PROTO_COMMAND_OBJECTS_H
 #define LAPSE_PROTO_COMMAND_OBJECTS_H
 
@@ -31,12 +31,14 @@ enum object_kind {
     OBJECT_ROLE_EXPIRY = 18,
     OBJECT_SCIM_CLIENT = 19,
     OBJECT_SCIM_RESOURCE = 20,
-    OBJECT_SCIM_MEMBER = 21, /* This and the next kind have only a name (proto/policy/scim.h). */
+    /* OBJECT_SCIM_MEMBER and OBJECT_SCIM_KEY have a name but no value (proto/policy/scim.h). */
+    OBJECT_SCIM_MEMBER = 21,
     OBJECT_SCIM_KEY = 22,
     OBJECT_LEAVER = 23,
     OBJECT_TASK = 24,
-    OBJECT_TASK_MEMBER = 25,  /* Only a name, "TASK PRINCIPAL", for the AI agent or a helper. */
-    OBJECT_TASK_CARRIED = 26, /* The reverse index, named "PRINCIPAL TASK" or " REQUESTER TASK". */
+    /* Has no value. The name "TASK PRINCIPAL" records that the principal is a subject in the task. */
+    OBJECT_TASK_MEMBER = 25,
+    OBJECT_TASK_CARRIED = 26, /* Finds a principal's tasks. The name is "PRINCIPAL TASK" or " REQUESTER TASK". */
     OBJECT_CATALOG = 27,      /* lapse.v1.Catalog, named by its point's ID. */
     OBJECT_EXPOSURE = 28,     /* lapse.v1.Exposure (store/enforcement/exposures.h). */
     OBJECT_KINDS
@@ -48,10 +50,10 @@ struct object {
     /* The value depends on the kind:
      * - OBJECT_POINT_OWNER: the point's principal.
      * - OBJECT_HOOK: the webhook's revision as 8 big-endian bytes.
-     * - OBJECT_CLUSTER: see below.
+     * - OBJECT_CLUSTER: the value that is documented with the object's CLUSTER_ name.
      * - Policy, Lock, Eligibility, Campaign, Review, Issuer, Login, Account and ProbeReport: the lapse.v1 message. */
     struct slice value;
-    int64_t due_ms; /* When its module must act on it; 0 means never. */
+    int64_t due_ms; /* When the `due` callback of the object's kind runs, for example to expire it; 0 means never. */
 };
 
 #define CLUSTER_OBJECTS_MAX 16

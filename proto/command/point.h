@@ -13,23 +13,24 @@ struct point {
     enum termination_mode termination;
     uint32_t grace_ms;
     struct slice address; /* The address at which clients reach the guarded resources, or empty. */
-    uint32_t level;       /* The highest feature level that it supports; 0 if it reported none. */
+    uint32_t level;       /* The highest feature level that the point supports; 0 if it reported none. */
     bool fenced;
-    uint64_t revision; /* Revision of its registration. */
+    uint64_t revision; /* The revision at which this instance registered. */
     int64_t registered_ms;
-    uint32_t sessions;       /* Number of open sessions. */
-    int64_t absent_since_ms; /* As in lapse.v1.Point. The store never sets it. */
-    enum point_end ended;    /* Set only in POINT_ENDED. */
-    /* The interval that its use batches cover, as in lapse.v1.Point. */
+    uint32_t sessions; /* Number of open sessions. */
+    /* Since when an unregistered point has had an exposure (lapse.v1.Point). The store never sets this member. */
+    int64_t absent_since_ms;
+    enum point_end ended; /* Why the instance was removed; set only in the event POINT_ENDED. */
+    /* The interval for which the point's reports of grant usage are complete, as in lapse.v1.Point. */
     int64_t use_through_ms, use_lost_ms;
     bool use_complete;
-    struct slice advisory;  /* Set only in POINT_REGISTERED. */
-    struct slice locations; /* This and the next two members are as in lapse.v1.Registration. */
+    struct slice advisory;  /* How users can bypass the point; set only in the event POINT_REGISTERED. */
+    struct slice locations; /* `locations`, `max_work_ms` and `max_stale_ms` are as in lapse.v1.Registration. */
     uint32_t max_work_ms, max_stale_ms;
 };
 
 /* Returns true if a point's sessions may still be open after its instance has ended. With TERMINATION_ALWAYS, the
- * cluster has already waited for the expiry of its lease, which terminates them. */
+ * cluster has already waited for the expiry of the point's lease, which terminates the sessions. */
 static inline bool point_leaves_open(enum termination_mode ends, enum point_end end)
 {
     if (ends == TERMINATION_ALWAYS)
@@ -38,18 +39,18 @@ static inline bool point_leaves_open(enum termination_mode ends, enum point_end 
 }
 
 struct barrier {
-    uint64_t id;           /* The revision in the outcome of the revoking command. */
+    uint64_t id;           /* The barrier's ID, which is the revision in the revoking command's response. */
     uint64_t revision;     /* The revision that points must acknowledge; 0 during a bulk revocation. */
-    struct grant_id grant; /* Zero for a bulk revocation. */
+    struct grant_id grant; /* The revoked grant; zero for a bulk revocation. */
     struct slice scope;    /* The grant's resource, the filter's resource, or "*". */
     int64_t time_ms, done_ms;
-    uint32_t points; /* Number of points in scope when it was opened. */
+    uint32_t points; /* Number of enforcement points in scope when the barrier was opened. */
     uint32_t enforced, received, failed, lease_expired, left;
     uint32_t not_ended; /* Number of receipts with `not_ended`. */
     bool done, untracked;
     uint64_t grants; /* Number of grants that the command or bulk revocation terminated, including derived grants. */
     enum outcome outcome, first_outcome; /* The current outcome, and the outcome at completion. */
-    uint32_t exposures;                  /* Number of exposures that currently match. */
+    uint32_t exposures;                  /* Number of open exposures that affect the access that the barrier ended. */
 };
 
 /* Returns the number of points that have a receipt. */
@@ -65,11 +66,12 @@ struct session {
     struct grant_id grant;
     struct slice description;
     int64_t started_ms;
-    int64_t ended_ms;               /* Set only in SESSION_ENDED. */
-    struct grant_id other_grant;    /* The next grant in SESSION_ENDED, or the previous one in SESSION_STARTED. */
-    struct slice record, failure;   /* Set only in SESSION_ENDED. */
-    struct slice subject, resource; /* Copied from its grant; set only in lists. */
-    struct slice reason;            /* Set only in SESSION_ENDING. */
+    int64_t ended_ms;             /* Set only in SESSION_ENDED. */
+    struct grant_id other_grant;  /* The next grant in SESSION_ENDED, or the previous one in SESSION_STARTED. */
+    struct slice record, failure; /* Set only in SESSION_ENDED. */
+    /* The subject and resource of the session's grant; set only in lists of sessions. */
+    struct slice subject, resource;
+    struct slice reason; /* Why the session must be terminated; set only in the event SESSION_ENDING. */
     /* The remaining members are set only in the SESSION_ENDED of a tool call. */
     enum tool_call_outcome tool_call_outcome;
     uint64_t barrier;
@@ -78,8 +80,9 @@ struct session {
 
 /* A bulk revocation in progress. */
 struct bulk_revocation {
-    uint64_t id;       /* The revision of BULK_REVOCATION_STARTED, which is also its barrier's ID. */
-    struct slice hold; /* The confirmed hold, which replaces the filter. */
+    uint64_t id; /* The revision of BULK_REVOCATION_STARTED, which is also its barrier's ID. */
+    /* The name of the mass revocation that an operator confirmed. If it is set, `filter` is not used. */
+    struct slice hold;
     struct store_filter filter;
     struct slice by, reason;
     uint64_t grants; /* Number of grants terminated so far. */

@@ -14,8 +14,8 @@ enum { RECEIPTS_RECEIPT = 1 };
 /* Size of the smallest receipt, which has a tag, a length, a barrier, an instance and a level. */
 #define RECEIPT_BYTES_MIN 24u
 
-/* Returns true if the buffer holds the maximum number of receipts. The leader calls this for each of thousands of
- * receipts, so it must be fast. receipts_add() wrote the buffer, so the lengths are trusted and have at most two
+/* Returns true if the buffer holds the maximum number of receipts. The leader calls this function for each of thousands
+ * of receipts, so it must be fast. receipts_add() wrote the buffer, so the lengths are trusted and have at most two
  * bytes. */
 static bool is_full(const struct buf *receipts)
 {

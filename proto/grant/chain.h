@@ -1,6 +1,7 @@
 /* The audit chain. Each event is hashed together with its predecessor's hash, so changing, removing, reordering or
  * inserting an event changes every later hash. docs/design/audit.md#the-hash-chain defines the hashed bytes. The store,
- * the audit database and the offline verifier share these functions. They have no state, and use OpenSSL's SHA-256. */
+ * the audit database and the offline verifier share these functions. The functions have no state, and use OpenSSL's
+ * SHA-256. */
 #ifndef LAPSE_PROTO_GRANT_CHAIN_H
 #define LAPSE_PROTO_GRANT_CHAIN_H
 

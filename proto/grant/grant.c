@@ -37,8 +37,8 @@ static uint64_t load_big_endian(const uint8_t bytes[8])
     return be64toh(value);
 }
 
-/* Every check at an enforcement point returns an ID, so this must be fast. It shifts five bits at a time out of two
- * words. */
+/* Every check at an enforcement point returns an ID, so this function must be fast. It shifts five bits at a time out
+ * of two words. */
 void grant_id_format(struct grant_id id, char text[GRANT_ID_TEXT_SIZE])
 {
     uint64_t high = load_big_endian(id.bytes), low = load_big_endian(id.bytes + 8);
@@ -214,7 +214,7 @@ enum grant_verdict grant_allows(const struct grant *grant, const struct grant_qu
         return GRANT_NOT_ACTIVE;
     if (now_ms < grant->not_before_ms)
         return GRANT_NOT_YET;
-    /* Every active grant has a deadline. If it were missing (0), this test would deny. */
+    /* Every active grant has a deadline. If the deadline were missing (0), this test would deny. */
     if (now_ms >= grant->deadline_ms)
         return GRANT_PAST_DEADLINE;
     if (grant->max_uses > 0 && grant->uses >= grant->max_uses)

@@ -94,7 +94,7 @@ struct grant_binding {
     uint32_t n_networks;
 };
 
-/* The entitlements on which a request was allowed. lapse.v1.Basis documents the members. */
+/* The role, groups and eligibility because of which a request was allowed. lapse.v1.Basis documents the members. */
 struct grant_basis {
     struct slice role, role_group, group, subject_group, eligibility;
     bool outlives;
@@ -128,7 +128,8 @@ struct grant {
 #undef STRING_MEMBER
 #undef NUMBER_MEMBER
     struct slice requester;
-    struct slice requested_via;             /* The enforcement point that requested it for the requester, or empty. */
+    /* The enforcement point that requested the grant on behalf of the requester, or empty. */
+    struct slice requested_via;
     struct slice responsible;               /* The responsible person, or empty. */
     uint32_t responsible_by;                /* enum responsible_by */
     struct slice claims[LIMIT_KEPT_CLAIMS]; /* Claims of the requester's login, as "NAME=VALUE". */
@@ -138,25 +139,26 @@ struct grant {
     struct grant_binding binding;
     struct grant_label labels[LIMIT_LABELS]; /* Sorted by key; keys are unique. */
     uint32_t n_labels;
-    struct grant_id parent; /* Zero if it has no parent. */
+    struct grant_id parent; /* The grant from which this one is derived; zero if there is none. */
     struct slice policy;
     uint64_t policy_version;
     bool break_glass;
     /* The requirements of the policy's rule at the time of the request (docs/design/governance.md). Later changes of
-     * the policy do not affect them. */
+     * the policy do not affect these members. */
     struct slice rule;
     struct grant_step steps[LIMIT_STEPS];
     uint32_t n_steps; /* 0 means one approver, or none if `automatic` is set. */
     bool automatic, self_approval, needs_manual_approval;
-    uint32_t delegation_depth; /* Number of generations of grants that may be derived from it. */
-    int64_t review_within_ms;  /* For break-glass grants only. */
-    struct slice reviewers;    /* Patterns of principals, as in a step. */
-    uint32_t token_rule;       /* enum token_rule */
-    int64_t login_within_ms;   /* Maximum age of an approver's login; 0 means no limit. */
-    struct slice login_by;     /* Accepted authentication methods, separated by spaces; empty allows any. */
+    uint32_t delegation_depth; /* Number of generations of grants that may be derived from this grant. */
+    int64_t review_within_ms;  /* The time within which a break-glass grant must be reviewed. */
+    struct slice reviewers;  /* Patterns of the principals that may review a break-glass grant, separated by spaces. */
+    uint32_t token_rule;     /* enum token_rule */
+    int64_t login_within_ms; /* Maximum age of an approver's login; 0 means no limit. */
+    struct slice login_by;   /* Accepted authentication methods, separated by spaces; empty allows any. */
     struct grant_basis basis;
-    struct grant_id task_id; /* Zero if it has no task. Assigned by the cluster, unlike the string `task`. */
-    bool task_root;          /* It started that task, or extends the grant that did. */
+    /* The ID of the task to which the cluster assigned the grant, or zero. Unrelated to the string `task`. */
+    struct grant_id task_id;
+    bool task_root;                      /* The grant started its task, or extends the grant that did. */
     struct slice manual_approval_reason; /* Why its task requires manual approval. */
     /* The grant that this one extends, or zero, and when the first grant of that series became active. */
     struct grant_id extends;
@@ -172,11 +174,11 @@ struct grant {
     uint32_t times_used;
     int64_t first_use_ms, last_use_ms;
     /* How the grant reached its terminal state. */
-    struct slice ended_by; /* A principal; empty if time ended the grant. */
+    struct slice ended_by; /* The principal that ended the grant; empty if it expired or timed out. */
     struct slice reason;
     /* The time and revision of each transition; 0 until it has happened. */
     int64_t requested_ms, approved_ms, activated_ms;
-    int64_t ended_ms;        /* Never later than the deadline. */
+    int64_t ended_ms;        /* When the grant reached its final state; never later than the deadline. */
     int64_t end_recorded_ms; /* Later than ended_ms if the cluster was down or busy at the deadline. */
     uint64_t requested_revision, approved_revision, activated_revision, ended_revision;
     uint64_t revision; /* Revision of its latest event. */
@@ -196,8 +198,8 @@ static inline bool grant_deadline_is_fixed(const struct grant *grant)
  * the request does not need manual approval. */
 uint32_t grant_approvals_needed(const struct grant *grant);
 
-/* Returns true if a resource pattern covers a path. That is so if they are equal, or if the pattern ends with a slash
- * and an asterisk and the path is strictly below that prefix. The pattern "*" covers every path. */
+/* Returns true if a resource pattern covers a path. It does if both strings are equal, or if the pattern ends with a
+ * slash and an asterisk and the path is strictly below that prefix. The pattern "*" covers every path. */
 bool resource_covers(struct slice pattern, struct slice path);
 /* Returns true if two patterns or paths have a path in common, for example a grant's resource and a resource that an
  * enforcement point guards. */
@@ -212,16 +214,16 @@ bool scope_next(struct slice *scope, struct slice *pattern);
 lapse_result principal_validate(struct slice principal, const char *field, struct lapse_error *error) LAPSE_MUST_USE;
 /* Validates a principal that must be a person. */
 lapse_result person_validate(struct slice name, const char *field, struct lapse_error *error) LAPSE_MUST_USE;
-/* Validates a resource. With `pattern`, it may be a subtree and has at most LIMIT_RESOURCE bytes, as in a grant or
- * lock. Otherwise it is a path to check, of at most LIMIT_PATH bytes.
+/* Validates a resource. If `pattern` is true, the resource may be a subtree and has at most LIMIT_RESOURCE bytes, as in
+ * a grant or lock. Otherwise it is a path to check, of at most LIMIT_PATH bytes.
  *
  * Segments consist of A-Z a-z 0-9 . _ : @ + = ~ -. Any other byte is percent-encoded with upper-case digits, so each
  * name has exactly one spelling. A decoded segment must not contain slashes, backslashes or control characters, start
  * or end with a space, or be "." or "..". */
 lapse_result resource_validate(struct slice resource, bool pattern, struct lapse_error *error) LAPSE_MUST_USE;
-/* Appends `text` to `out` at offset `*len`, percent-encoded as above, and updates `*len`. Slashes are kept. For
- * example, "My report.pdf" becomes My%20report.pdf. Returns false if the result is longer than `size` - 1. The result
- * still needs resource_validate(). */
+/* Appends `text` to `out` at offset `*len`, percent-encoded as resource_validate() requires, and updates `*len`.
+ * Slashes are kept. For example, "My report.pdf" becomes My%20report.pdf. Returns false if the result is longer than
+ * `size` - 1. The result still needs resource_validate(). */
 bool resource_spell(struct slice text, char *out, size_t size, size_t *len);
 lapse_result action_validate(struct slice action, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result network_validate(struct slice cidr, struct lapse_error *error) LAPSE_MUST_USE;
@@ -238,8 +240,8 @@ struct grant_query {
     /* SHA-256 of a bearer token, 32 bytes. If it is set, only the token's grant is considered, and `subject` may be
      * empty. The caller looks up the grant by the token; grant_allows() does not check the token. */
     struct slice token_sha256;
-    /* The requester of the token's grant, who may also hold the token. The caller sets it after it has found the grant.
-     * Locks are matched against it (lock.h). */
+    /* The requester of the token's grant, who may also hold the token. The caller sets this member after it has found
+     * the grant. Locks are also matched against this name (lock.h). */
     struct slice requester;
 };
 

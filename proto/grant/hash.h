@@ -1,4 +1,4 @@
-/* Chained hashing with XXH3. It is inlined because the inputs are short, and a call through the library's dispatch
+/* Chained hashing with XXH3. XXH3 is inlined because the inputs are short, and a call through the library's dispatch
  * costs as much as the hash. Each part's hash is the seed for the next part, so parts need not be concatenated and
  * their boundaries affect the result. Internal to store/. */
 #ifndef LAPSE_PROTO_GRANT_HASH_H

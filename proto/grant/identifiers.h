@@ -12,8 +12,8 @@ lapse_result length_validate(struct slice text, size_t max, const char *field,
  * Each kind of user-written string rejects different characters, and all kinds reject a string of only whitespace:
  * - Names reject hidden characters and every kind of space, because names are compared.
  * - Single lines, such as tickets and labels, reject hidden characters, because people search for them.
- * - Prose, such as reasons and comments, rejects only control characters. Other hidden characters are displayed by
- *   their number (base/text.h). */
+ * - Prose, such as reasons and comments, rejects only control characters. Other hidden characters are displayed as
+ *   their code point (base/text.h). */
 lapse_result text_validate(struct slice text, size_t max, const char *field, struct lapse_error *error) LAPSE_MUST_USE;
 /* Validates a single line, which is UTF-8 without control, bidirectional or invisible characters. It may be empty. */
 lapse_result printable_validate(struct slice text, size_t max, const char *field,

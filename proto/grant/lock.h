@@ -9,7 +9,8 @@
 /* lapse.v1.LockKind. */
 enum lock_kind { LOCK_SUBJECT = 1, LOCK_RESOURCE = 2, LOCK_POINT = 3, LOCK_LOGIN = 4 };
 
-/* All names of one person. Every name after the first belongs to an account. Slices are borrowed. */
+/* All names of one person. Every name after the first comes from an account that is linked to the person. Slices are
+ * borrowed. */
 struct person_names {
     struct slice names[1 + LIMIT_ACCOUNTS_PER_PERSON];
     uint32_t n;
@@ -29,12 +30,12 @@ struct lock {
     enum lock_kind kind;
     struct slice target;
     struct slice reason;
-    int64_t until_ms; /* 0 if it lasts until it is lifted. */
+    int64_t until_ms; /* When the lock expires; 0 if it lasts until it is lifted. */
     struct slice locked_by;
     int64_t locked_ms;
     uint64_t revision;
     bool offboarded;
-    struct slice lifted;  /* Why it was lifted; set only in the event UNLOCKED. */
+    struct slice lifted;  /* Why the lock was lifted; set only in the event UNLOCKED. */
     struct slice subject; /* For LOCK_LOGIN, the subject of the login. */
     /* For LOCK_SUBJECT, the person's names other than `target`. */
     struct slice other_names[LIMIT_ACCOUNTS_PER_PERSON];
@@ -49,8 +50,8 @@ _Static_assert(LOCK_NAME_SIZE <= LIMIT_OBJECT_NAME && LIMIT_RESOURCE >= LIMIT_PR
  * LIMIT_RESOURCE bytes. */
 struct slice lock_name(enum lock_kind kind, struct slice target, char name[LOCK_NAME_SIZE]);
 
-/* The cluster keeps a subject lock with the name "leaver:PERSON" for each person whom a SCIM client has disabled. It is
- * independent of an operator's lock on the same person. */
+/* The cluster keeps a subject lock with the name "leaver:PERSON" for each person whom a SCIM client has disabled. That
+ * lock is independent of an operator's lock on the same person. */
 #define LEAVER_LOCK_PREFIX "leaver:"
 static inline bool lock_is_of_leaver(struct slice name)
 {
@@ -63,8 +64,8 @@ static inline bool lock_holds(const struct lock *lock, int64_t now_ms)
     return lock->until_ms == 0 || now_ms < lock->until_ms;
 }
 /* Returns true if the lock denies the query at cluster time `now_ms`:
- * - A subject lock denies all of the person's names, also as the presenter (spiffe_id) and as the requester who may
- *   hold the token.
+ * - A subject lock denies all of the person's names, whether the name is the subject, the SPIFFE ID that the client
+ *   presented, or the requester who may hold the grant's token.
  * - A login lock denies the key of the terminated login.
  * - A resource lock denies every resource that overlaps its target.
  * - A point lock denies no query, because the point's instance is terminated instead. */

@@ -1,5 +1,5 @@
-/* Iterates over the patterns that cover a resource, from the resource itself to "*". It serves to look up entries that
- * are keyed by pattern. Internal to store/.
+/* Iterates over the patterns that cover a resource, from the resource itself to "*". The iterator is used to look up
+ * entries that are keyed by pattern. Internal to store/.
  *
  *    db/prod/orders --> "db/prod/orders", "db/prod/" and an asterisk, "db/" and an asterisk, "*"
  */

@@ -25,8 +25,8 @@ struct name {
 };
 
 enum name_kind {
-    NO_PERSON,  /* A workload, or a name in another trust domain. It stays unchanged. */
-    PERSON,     /* A person. `name` has been stripped of its kind, path and local domain. */
+    NO_PERSON,  /* A workload, or a name in another trust domain. The name stays unchanged. */
+    PERSON,     /* A person. `name` has been stripped of prefixes such as "user:" and of a local domain. */
     MIXED,      /* A prefix that matches both people and other principals. */
     TWO_DOMAINS /* An invalid name such as user:a@b@c. */
 };
@@ -36,7 +36,7 @@ static uint8_t lower_ascii(uint8_t c)
     return c >= 'A' && c <= 'Z' ? c + ('a' - 'A') : c;
 }
 
-/* Tests for a prefix, ignoring ASCII case. It runs for every check at an enforcement point. */
+/* Tests for a prefix, ignoring ASCII case. This function runs for every check at an enforcement point. */
 static inline bool starts_with(struct slice text, const char *start)
 {
     size_t i = 0;
@@ -230,9 +230,9 @@ static lapse_result canonicalize_name(struct slice text, struct slice own, const
                                : refuse_name(name_kind, field, text, error);
 }
 
-/* Decodes and canonicalizes the name in a login's certificate. No later step validates it, so it is fully validated
- * here, including the check for asterisks. Its validity must not depend on the local domains, which may change while a
- * connection is open. */
+/* Decodes and canonicalizes the name in a login's certificate. No later step validates the name, so it is fully
+ * validated here, including the check for asterisks. Its validity must not depend on the local domains, which may
+ * change while a connection is open. */
 static lapse_result canonicalize_certified(struct slice text, struct slice own, const char *field,
                                            char buf[LIMIT_PRINCIPAL], struct slice *canonical,
                                            struct lapse_error *error)
@@ -269,7 +269,7 @@ static bool is_blank_between(struct slice name, size_t i, bool open)
 static bool is_escaped(struct slice name, size_t i, bool open)
 {
     uint8_t byte = name.data[i], plain[3];
-    if (byte == '%') /* Escape it only if it could be read as the start of an escape sequence. */
+    if (byte == '%') /* Escape a percent sign only if it could be read as the start of an escape sequence. */
         return name.len - i > 2 && text_unescape(slice_of(name.data + i, 3), plain).len == 1;
     return byte == '"' || byte == '\\' || byte == '`' || is_blank_between(name, i, open);
 }

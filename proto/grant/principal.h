@@ -40,7 +40,7 @@ static inline struct slice local_domains_list(const struct local_domain_set *dom
  * and unique. */
 bool local_domains_restore(struct local_domain_set *domains, struct slice list, uint64_t revision) LAPSE_MUST_USE;
 
-/* The error message for a call whose names were canonicalized with an outdated list. */
+/* The error message for a call whose names were canonicalized with an outdated list of local domains. */
 #define LOCAL_DOMAINS_CHANGED                                                                                          \
     "the cluster's local domains changed during the request, which affects how user names are resolved; retry the "    \
     "request"

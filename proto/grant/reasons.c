@@ -73,10 +73,10 @@ static const struct reason {
     {"TIMED_OUT", "it timed out waiting for approval", REQUEST_AGAIN},
     {"ENDED", "this session was terminated, or its grant ended", "Check whether the grant is still active: lapse get GRANT-ID"},
 
-    /* Incomplete revocations, as evidence reports them. */
+    /* Reasons why a revocation is incomplete, as the evidence for a grant reports them. */
     {"NOT_ENDED", "existing sessions may be open", "An operator can list the access that may still be open, and how to resolve it: lapse exposures"},
 
-    /* Failed calls. The call's own error message is more specific than these. */
+    /* Failed calls. The call's own error message is more specific than the messages in this table. */
     {"PERMISSION_DENIED", "permission denied", "Check your identity and roles: lapse whoami"},
     {"UNAUTHENTICATED", "the cluster does not accept your certificate", "If you use single sign-on, log in again: lapse login"},
     {"FAILED_PRECONDITION", "the operation is not possible in the current state", "Check the grant's state: lapse get GRANT-ID"},

@@ -22,12 +22,13 @@ struct reason_case {
 /* Returns the meaning of a code as a static clause without a final period, such as "the grant is for other actions".
  * Returns `code` itself for an unknown code, such as one from a newer release. */
 const char *reason_text(const char *code);
-/* If a session ended because of its enforcement point, returns a predicate that completes "the proxy ...". The session's grant
- * may still be active then. Returns NULL for all other codes. */
+/* If a session ended because of a failure of its enforcement point, returns the rest of a sentence that starts with
+ * "the proxy". The session's grant may still be active then. Returns NULL for all other codes. */
 const char *reason_point_failure(const char *code);
 
 /* Writes the next step as sentences. A suggested command comes last, quoted for a shell and without a final period.
- * Writes "" for a code that is unknown or needs no action. Returns false in that case, and if a placeholder remains. */
+ * Writes "" for a code that is unknown or needs no action. Returns false if it wrote "", or if the command still
+ * contains a placeholder. */
 bool reason_advice(const char *code, const struct reason_case *details, char out[REASON_MESSAGE_SIZE]);
 
 /* Writes the meaning, the code and the advice on one line, and returns `out`. For example: "the grant has expired

@@ -38,8 +38,8 @@ struct standing_scan {
 };
 
 /* Decodes and validates a scan, as strictly as lock_decode(). Set `is_kept` if the bytes come from the store. Otherwise
- * they come from a point, and must omit the fields that the cluster sets. Returns INVALID_ARGUMENT and names the
- * invalid field. */
+ * the bytes come from an enforcement point, and must omit the fields that the cluster sets. Returns INVALID_ARGUMENT
+ * and names the invalid field. */
 lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct standing_scan *scan,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Validates the kind, account and detail of a finding. */
@@ -50,7 +50,7 @@ lapse_result standing_finding_validate(const struct standing_finding *finding,
 void standing_reporter_prefix(struct slice principal, char name[STANDING_REPORTER_LEN + 1]);
 struct slice standing_scan_name(struct slice principal, const struct standing_scan *scan,
                                 char name[STANDING_SCAN_LEN + 1]);
-/* `scan` must have STANDING_SCAN_LEN bytes. */
+/* Writes the name of a finding. `scan` is the scan's name, and must have STANDING_SCAN_LEN bytes. */
 struct slice standing_finding_name(struct slice scan, const struct standing_finding *finding,
                                    char name[STANDING_FINDING_LEN + 1]);
 

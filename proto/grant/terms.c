@@ -54,7 +54,9 @@ uint64_t terms_hash(uint64_t hash, const struct grant *terms)
     hash = hash_attributes(hash, terms);
     if (terms->responsible.len > 0)
         hash = hash_chain_text(hash_chain_text(hash, slice_str("responsible")), terms->responsible);
-    return hash; /* The fields from the rule are omitted, because the store adds them and no caller sends them. */
+    /* The fields that come from the policy rule are not hashed, because the store adds them and no caller sends
+     * them. */
+    return hash;
 }
 
 lapse_result person_validate(struct slice name, const char *field, struct lapse_error *error)

@@ -10,7 +10,7 @@ uint64_t terms_hash(uint64_t hash, const struct grant *terms);
 
 /* Performs all validation that needs neither a clock nor a store. */
 lapse_result terms_validate(const struct grant *terms, struct lapse_error *error) LAPSE_MUST_USE;
-/* Works like terms_validate() for a request that extends a grant, which must omit the subject and resource. */
+/* Works like terms_validate() for a request that extends a grant, and which must omit the subject and resource. */
 lapse_result terms_validate_extension(const struct grant *terms, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

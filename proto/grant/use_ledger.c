@@ -21,7 +21,7 @@ struct item {
     struct grant_id grant;
     uint64_t count; /* Number of uses that have not been reported. */
     int64_t first_ms, last_ms;
-    int64_t due_ms; /* Ignored in queue 0. */
+    int64_t due_ms; /* When the grant's next report is due. Ignored in queue 0, whose items are due immediately. */
     uint8_t queue;
     bool finished;
 };

@@ -15,7 +15,7 @@
 struct use_ledger;
 
 struct use_ledger *use_ledger_new(void);
-/* Accepts NULL. */
+/* Frees the ledger, which may be NULL. */
 void use_ledger_free(struct use_ledger *ledger);
 
 /* Adds `count` uses (at least 1) that occurred between two cluster times. Returns false and drops the uses if the
@@ -26,11 +26,12 @@ bool use_ledger_add(struct use_ledger *ledger, struct grant_id grant, uint64_t c
 void use_ledger_finish(struct use_ledger *ledger, struct grant_id grant);
 
 /* Appends the records of at most LIMIT_USE_BATCH due grants to `uses`, encoded as in struct use_batch, and returns
- * their number. `now_ms` may come from any monotonic clock. INT64_MAX makes all grants due and removes their entries.
- * One call visits a bounded number of grants, so repeat it while use_ledger_is_due() returns true. */
+ * their number. `now_ms` may come from any monotonic clock. Passing INT64_MAX as `now_ms` makes all grants due and
+ * removes their entries. One call visits a bounded number of grants, so repeat it while use_ledger_is_due() returns
+ * true. */
 uint32_t use_ledger_take(struct use_ledger *ledger, int64_t now_ms, struct buf *uses);
 bool use_ledger_is_due(const struct use_ledger *ledger, int64_t now_ms);
-/* Returns true if a grant may be waiting for its first record. */
+/* Returns true if the first use of some grant may not have been reported yet. */
 bool use_ledger_has_news(const struct use_ledger *ledger);
 /* Returns the number of grants with unreported uses. */
 uint32_t use_ledger_waiting(const struct use_ledger *ledger);

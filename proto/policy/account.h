@@ -18,10 +18,13 @@ struct account {
     struct slice external_name, sub;
     struct slice groups[LIMIT_LOGIN_GROUPS]; /* Sorted, unique names such as "group:dba". */
     uint32_t n_groups;
-    int64_t confirmed_ms; /* 0 if it has never logged in, so its groups are unknown. */
-    struct slice key;     /* Set with `until_ms` for an expected account. */
+    /* When the issuer last confirmed the account; 0 if it has never logged in, so its groups are unknown. */
+    int64_t confirmed_ms;
+    struct slice key; /* With `until_ms`, marks a placeholder for the account that will log in with this key. */
     int64_t until_ms;
-    struct slice left_groups[LIMIT_LOGIN_GROUPS]; /* At most LIMIT_LOGIN_GROUPS together with `groups`. */
+    /* The groups from which a SCIM client has removed the person. Together with `groups`, at most
+     * LIMIT_LOGIN_GROUPS. */
+    struct slice left_groups[LIMIT_LOGIN_GROUPS];
     uint32_t n_left_groups;
 };
 
@@ -38,7 +41,8 @@ _Static_assert(ACCOUNT_NAME_SIZE <= LIMIT_OBJECT_NAME, "the name must fit in an 
 /* Writes an account's name to `name`, and returns it as a slice. `issuer` must have at most LIMIT_POLICY bytes, and
  * `id` at most LIMIT_PRINCIPAL. */
 struct slice account_name(struct slice issuer, struct slice id, char name[ACCOUNT_NAME_SIZE]);
-/* Writes the name of an expected account. `key` must have LOGIN_KEY_BYTES bytes. */
+/* Writes the name of the placeholder for the account that will log in with `key`. `key` must have LOGIN_KEY_BYTES
+ * bytes. */
 struct slice account_expected_name(struct slice key, char name[ACCOUNT_NAME_SIZE]);
 
 /* Decodes and validates an account. All fields must be known, non-empty and in ascending order. If `stored` is false,

@@ -12,7 +12,7 @@ struct slice admin_role_resource(uint32_t role)
 
 uint32_t admin_role_of_resource(struct slice resource)
 {
-    /* This runs for every request and event, so reject other resources quickly. */
+    /* This function runs for every request and event, so reject other resources quickly. */
     if (resource.len < sizeof ADMIN_ROLE_RESOURCES ||
         memcmp(resource.data, ADMIN_ROLE_RESOURCES, strlen(ADMIN_ROLE_RESOURCES)) != 0)
         return 0;

@@ -2,7 +2,7 @@
  * state.
  *
  * A principal obtains such a role in one of two ways. A role grant is an ordinary grant on a reserved resource, and
- * lasts for hours. A standing binding lasts for months, and has an owner and an expiry. */
+ * lasts for hours. A role assignment lasts for months, and has an owner and an expiry. */
 #ifndef LAPSE_PROTO_POLICY_ADMIN_ROLES_H
 #define LAPSE_PROTO_POLICY_ADMIN_ROLES_H
 
@@ -12,7 +12,7 @@
 #define ADMIN_ROLE_COUNT 3
 /* A role's resource is this prefix followed by the role's name. */
 #define ADMIN_ROLE_RESOURCES "lapse/roles/"
-/* The only action of a role grant. */
+/* The only action of a grant that confers an admin role. */
 #define ADMIN_ROLE_ACTION "use"
 
 /* Returns the role whose resource is exactly `resource`. Returns 0 for any other resource, and for all patterns. */

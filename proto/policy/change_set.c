@@ -93,8 +93,9 @@ static const char *check_item(const struct change_item *item)
     if ((!is_roles && has_roles(&item->expected_roles)) ||
         (item->version != 0 && (is_roles || item->kind == ITEM_DOMAIN)))
         return "`expected_roles` is valid only for roles, and `version` only for issuers, policies and eligibility";
-    if (item->expected_roles.owner.len > 0 &&
-        item->expected_roles.expires_ms == 0) /* The owner would never be compared, but would appear in the event. */
+    /* Without `expires_ms`, the expected owner would never be compared with the stored one, but would appear in the
+     * event. */
+    if (item->expected_roles.owner.len > 0 && item->expected_roles.expires_ms == 0)
         return "`expected_roles` may have an owner only with `expires_ms`";
     return item->barrier != 0 ? "the cluster sets barrier; omit it" : NULL;
 }

@@ -50,8 +50,8 @@ lapse_result campaign_decode(struct slice bytes, bool stored, struct campaign *c
 lapse_result eligibility_encode(const struct eligibility *eligibility, struct buf *out) LAPSE_MUST_USE;
 lapse_result campaign_encode(const struct campaign *campaign, struct buf *out) LAPSE_MUST_USE;
 
-/* Returns true if the eligibility covers the whole resource and all actions. It does not check the member or the
- * expiry. */
+/* Returns true if the eligibility covers the whole resource and all actions. The function does not check the member or
+ * the expiry. */
 bool eligibility_covers(const struct eligibility *eligibility, struct slice resource, const struct slice *actions,
                         uint32_t n_actions);
 /* Returns true if the eligibility is in the campaign's scope. Its member, which may be a prefix, must be contained in

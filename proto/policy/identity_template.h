@@ -16,8 +16,8 @@ lapse_result identity_template_validate(struct slice template, struct lapse_erro
  * be part of a path. */
 lapse_result identity_template_fill(struct slice template, const struct claims *claims, struct buf *out,
                                     struct lapse_error *error) LAPSE_MUST_USE;
-/* These two functions do the same for the name of a workload's responsible person, such as "user:dev1" or
- * "user:{actor}@corp.example". */
+/* These two functions validate and fill in a template for the name of a workload's responsible person, such as
+ * "user:dev1" or "user:{actor}@corp.example". */
 lapse_result person_template_validate(struct slice template, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result person_template_fill(struct slice template, const struct claims *claims, char name[LIMIT_PRINCIPAL + 1],
                                   struct lapse_error *error) LAPSE_MUST_USE;

@@ -113,7 +113,8 @@ struct issuer_identity {
         /* Length of the prefix of `subject` that does not come from a claim. The token's owner may have chosen the
          * rest. */
         given;
-    bool new_key, outlives_token;         /* Copied from a workload's rule. */
+    /* For a workload: whether it may reuse its token with another key, and whether its login may outlast the token. */
+    bool new_key, outlives_token;
     char sub[LIMIT_PRINCIPAL + 1];        /* The issuer's identifier for the person or workload. */
     char id[LIMIT_PRINCIPAL + 1];         /* The value of the claim that person.id names; if empty, use `sub`. */
     char acr[LIMIT_AUTHENTICATED_BY + 1]; /* The authentication method; empty if the token has none. */
@@ -121,7 +122,7 @@ struct issuer_identity {
     uint32_t n_groups;
     uint32_t groups_omitted; /* Number of groups with an invalid name or beyond LIMIT_LOGIN_GROUPS. */
     char groups[LIMIT_LOGIN_GROUPS][LIMIT_GROUP + 1]; /* "group:NAME", sorted and unique. */
-    /* The remaining members are set for a workload, according to its rule. */
+    /* `claims` and `responsible` are set only for a workload, as the matching workload rule specifies. */
     uint32_t n_claims;
     char claims[LIMIT_KEPT_CLAIMS][LIMIT_KEPT_CLAIM + 1]; /* "NAME=VALUE" */
     char responsible[LIMIT_PRINCIPAL + 1];                /* "user:NAME", not yet canonical, or empty. */
@@ -134,8 +135,8 @@ struct issuer_identity {
 lapse_result issuer_identify(const struct issuer *issuer, struct slice trust_domain, const struct claims *claims,
                              struct issuer_identity *identity, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Appends all of the token's groups that have a valid name, separated by spaces. It is used for people with more groups
- * than a login can hold. Returns RESOURCE_EXHAUSTED if the buffer is full. */
+/* Appends all of the token's groups that have a valid name, separated by spaces. The function is used for people with
+ * more groups than a login can hold. Returns RESOURCE_EXHAUSTED if the buffer is full. */
 lapse_result issuer_groups(const struct issuer *issuer, const struct claims *claims, struct buf *joined) LAPSE_MUST_USE;
 
 #endif

@@ -1,6 +1,6 @@
-/* Derives names from a token's claims. The token's owner may have chosen some of the values, so they are never guessed,
- * truncated or repaired. A value that does not yield a valid name is rejected. A group with an invalid name is only
- * omitted, so that its members can still log in. */
+/* Derives names from a token's claims. The token's owner may have chosen some of the values, so values are never
+ * guessed, truncated or repaired. A value that does not yield a valid name is rejected. A group with an invalid name is
+ * only omitted, so that its members can still log in. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -122,8 +122,8 @@ static lapse_result read_groups(const struct person_rule *person, const struct c
 {
     char group[LIMIT_GROUP + 1], elsewhere[sizeof "_claim_names." + LIMIT_CLAIM];
     struct claim claim;
-    /* Reject a token that only refers to its groups, as Microsoft's tokens do with more than 200 groups. Without the
-     * groups, deny rules for them would not apply. */
+    /* Reject a token that contains a link to its groups instead of listing them, as Microsoft's tokens do with more
+     * than 200 groups. Without the groups, deny rules for them would not apply. */
     (void)snprintf(elsewhere, sizeof elsewhere, "_claim_names.%.*s", TEXT(person->groups));
     if (first_value(claims, elsewhere, &claim))
         return REFUSE(error,
@@ -176,7 +176,8 @@ static lapse_result name_person(struct slice from, const struct claim *claim, st
     return principal_validate(slice_str(identity->subject), "the name in your token", error);
 }
 
-/* Sets the account's ID. A missing claim is an error, because it would otherwise merge many accounts into one. */
+/* Sets the account's ID. A missing claim is an error, because all tokens without the claim would otherwise map to one
+ * account. */
 static lapse_result read_id(const struct issuer *issuer, const struct claims *claims, struct issuer_identity *identity,
                             struct lapse_error *error)
 {
@@ -229,7 +230,7 @@ static uint32_t len_before_claims(struct slice template)
 }
 
 /* Stores a claim with the identity. A claim that is missing, too long or not a single line is omitted instead of
- * truncated. Rules that require it then refuse the request. */
+ * truncated. Policy rules that require the claim then refuse the request. */
 static void keep_claim(struct slice name, const struct claims *claims, struct issuer_identity *identity)
 {
     struct claim claim;

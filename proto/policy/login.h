@@ -53,7 +53,8 @@ static inline int64_t login_kept_until(const struct login *login)
 struct groups {
     const struct slice *names;
     uint32_t n;
-    /* Number of trailing names that are uncertain, because the issuer's last report may be out of date. */
+    /* Number of names at the end of `names` whose membership is uncertain, because the issuer's last report may be out
+     * of date. */
     uint32_t past;
     bool unknown; /* The principal may be in any group. */
 };

@@ -53,7 +53,7 @@ static void visit_policy(struct names *names, struct policy *policy)
     }
 }
 
-/* Visits a policy's names. It is not validated here, because a caller's object is validated after its names are
+/* Visits a policy's names. The policy is not validated here, because a caller's object is validated after its names are
  * canonical. */
 static lapse_result policy_names(struct names *names, struct slice value, struct buf *changed)
 {

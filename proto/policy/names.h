@@ -29,7 +29,7 @@ lapse_result policy_each_name(struct policy *policy, name_visit visit, void *arg
 /* Works like command_canonical() for a policy that was read from a file. It does not validate the policy again. */
 lapse_result policy_canonical(struct policy *policy, struct slice own, struct arena *arena,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* These two functions do the same for a filter and for a single name. Empty names stay empty. */
+/* These two functions canonicalize the names in a filter, and a single name. Empty names stay empty. */
 lapse_result filter_canonical(struct store_filter *filter, struct slice own, struct arena *arena,
                               struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result name_canonical(struct slice *name, const char *field, struct slice own, struct arena *arena,

@@ -31,7 +31,7 @@ struct policy_step {
 };
 
 struct policy_rule {
-    /* The members that every request needs come first, so that they share cache lines. */
+    /* The members that are read for every request come first, so that they share cache lines. */
     struct slice name;
     bool deny, break_glass, eligibility, automatic, self_approval;
     struct policy_patterns requesters, subjects, resources, actions;
@@ -122,7 +122,7 @@ struct policy_request {
     struct slice requester;
     const struct grant *terms;
     int64_t now_ms;
-    bool passes_on;                       /* The parent is the requester's own grant. */
+    bool passes_on;                       /* The request derives a grant from the requester's own grant. */
     const struct login *login;            /* The requester's login, or NULL. */
     struct groups groups, subject_groups; /* The groups of the requester and of the subject. */
     struct groups responsible_groups;     /* The groups of terms->responsible. */
@@ -130,10 +130,15 @@ struct policy_request {
         /* The subject's groups are not known yet, so they cause no denial. The request is evaluated again once they are
          * known. */
         waits;
-    /* The groups at the time of the request are no longer known. They cause no denial, and are assumed to match. */
+    /* True if the users' groups at the time of the request are no longer known. Groups then cause no denial, and are
+     * assumed to match allow rules. */
     bool long_ago;
-    bool granted;   /* The grant already exists, so uncertain groups count in its favor and no login is required. */
-    bool previews;  /* Assume that the requirements on duration, uses, binding and strings are met. */
+    /* The grant already exists, so uncertain group memberships match allow rules but not deny rules, and no login is
+     * required. */
+    bool granted;
+    /* For a preview: assume that the rule's requirements on duration, uses, binding, justification and ticket are
+     * met. */
+    bool previews;
     bool any_login; /* Assume that the requirements on the login are met. */
 };
 
@@ -141,21 +146,22 @@ struct policy_request {
 struct slice policy_own_spiffe_id(const struct policy_request *request);
 
 /* Proposes the responsible person before any rule is evaluated. It uses the first of these that exists:
- * - `inherited`
- * - `by_login`
+ * - `inherited`, the person from the task, the parent or the extended grant
+ * - `by_login`, the person that the requester's login names
  * - the person that `terms` names
  * - the requester, if a person requests for a workload */
 void policy_propose_responsible(struct grant *terms, struct slice requester, struct slice inherited,
                                 struct slice by_login);
-/* Makes the rule's default person responsible for a workload's grant. This applies if no person is responsible, or only
- * a requester that the rule does not list. `rule` must be the rule that allowed `request`, and `terms` the request's
- * terms. The name is borrowed from the rule. */
+/* Makes the rule's default person responsible for a workload's grant. The default applies if no person has been
+ * proposed, or if the proposed person is the requester and the rule does not list the requester. `rule` must be the
+ * rule that allowed `request`, and `terms` the request's terms. The name is borrowed from the rule. */
 void policy_fill_responsible(const struct policy_rule *rule, const struct policy_request *request, struct grant *terms);
 
 /* The subject's recent grants under one policy, excluding the grant that the request extends. */
 struct policy_usage {
     uint32_t concurrent; /* Live grants and pending requests. */
-    /* Requests and distinct resources in the window. The resources include the requested one. */
+    /* The numbers of requests and of distinct resources within the rule's `window_ms`. `resources` includes the
+     * currently requested resource. */
     uint32_t requests, resources;
     int64_t since_end_ms; /* Time since the last grant for this resource ended; -1 if there was none. */
     bool overflow; /* There are more than LIMIT_POLICY_GRANT_SCAN grants, which counts as exceeding every limit. */
@@ -177,7 +183,8 @@ struct policy policy_for(const struct policy *policy, const struct principal *re
 struct policy_decision {
     const struct policy *policy;
     const struct policy_rule *rule;
-    bool needs_manual_approval; /* The request exceeds a limit with `hold`, so an approver must decide. */
+    /* The request exceeds a limit whose `hold` option is set, so an approver must decide. */
+    bool needs_manual_approval;
 };
 
 /* Evaluates a request against `policies`, which must be sorted by priority and name:
@@ -189,8 +196,8 @@ struct policy_decision {
  *    3. Otherwise, the request is refused with the first unmet requirement of the first matching rule.
  *
  * A fallback rule matches only if no ordinary allow rule overlaps the requested resource. A request for a role
- * (admin_roles.h) matches only rules that list exactly its resource. It must be for the requester, last at most a few hours,
- * and have no parent, use limit or binding.
+ * (admin_roles.h) matches only rules that list exactly its resource. Such a request must have the requester as its
+ * subject, last at most a few hours, and have no parent, use limit or binding.
  *
  * If `lookups` is NULL, as in offline use, every requester is eligible and has no earlier grants. The errors are:
  * - PERMISSION_DENIED if no rule matches, or a deny rule does.
@@ -203,18 +210,20 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
 /* Returns true if a rule may allow a part of the requested subtree, and no rule denies all of it. */
 bool policy_allows_part(const struct policy *const *policies, uint32_t n, const struct policy_request *request);
 
-/* Re-evaluates a request that waited until its subject's groups were known. No rule may deny it now, and the same rule
- * must allow it as without the groups. Otherwise, returns PERMISSION_DENIED and names the conflicting rule. */
+/* Re-evaluates a request that waited until its subject's groups were known. No rule may deny the request now, and the
+ * rule that allowed it without the groups must still be the one that allows it. Otherwise, returns PERMISSION_DENIED
+ * and names the conflicting rule. */
 lapse_result policy_confirm(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
                             struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns true if a current rule allows an existing grant, and no rule denies it. `request->granted` must be set. With
- * `approvals`, a rule other than the grant's own counts only if it requires no approvals beyond those of the grant. */
+ * `approvals`, a rule other than the grant's own counts only if it requires no approvals beyond those that the grant
+ * received. */
 bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
                   const struct policy_lookups *lookups, bool approvals);
 
-/* Returns true if two paths or subtrees serve different purposes. That is so if each is covered by a rule with a
- * purpose, and no purpose has rules that overlap both. Returns false if the rules do not specify the purposes. */
+/* Returns true if two paths or subtrees serve different purposes. They do if each is covered by a rule with a purpose,
+ * and no purpose has rules that overlap both. Returns false if the rules do not specify the purposes. */
 bool policy_purposes_differ(const struct policy *const *policies, uint32_t n, struct slice a, struct slice b);
 
 /* Returns true if this policy would still allow an existing grant. It checks the principals, resource, actions, total

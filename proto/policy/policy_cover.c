@@ -93,8 +93,8 @@ static bool login_no_stricter(const struct policy_rule *outer, const struct poli
  * each requirement that require_all() in policy_decide.c checks. */
 static bool is_no_stricter(const struct policy_rule *outer, const struct policy_rule *inner)
 {
-    /* A rule that lists responsible people accepts requests that name one, whereas a rule without such a list does
-     * not. */
+    /* A rule that lists responsible people accepts requests that name a responsible person, whereas a rule without that
+     * list rejects them. */
     return outer->responsible.n + inner->responsible.n == 0 &&
            (outer->claims.n == 0 || (covers_all(&outer->claims, &inner->claims, slice_equal) &&
                                      covers_all(&inner->claims, &outer->claims, slice_equal))) &&

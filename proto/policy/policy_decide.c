@@ -9,7 +9,7 @@
  * could bypass a rule that denies a narrower one.
  *
  * A fallback rule does not apply to a resource that an ordinary rule overlaps. Otherwise a request that fails the
- * ordinary rule would fall through to it. */
+ * ordinary rule would fall through to the fallback rule. */
 #include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
@@ -29,7 +29,8 @@
 struct query {
     const struct policy *const *policies;
     uint32_t n_policies;
-    enum { NAMED_UNKNOWN, NAMED_NO, NAMED_YES } named; /* Cached result of is_named(). */
+    /* Caches whether an ordinary allow rule overlaps the resource (is_named). */
+    enum { NAMED_UNKNOWN, NAMED_NO, NAMED_YES } named;
     const struct policy_request *request;
     const struct grant *terms;
     struct principal requester, subject;
@@ -214,8 +215,8 @@ struct slice policy_own_spiffe_id(const struct policy_request *request)
     return has_one ? subject : (struct slice){0};
 }
 
-/* Requires a binding to the subject's own SPIFFE ID. With another ID, that principal's certificate would give access as
- * the subject. */
+/* Requires a binding to the subject's own SPIFFE ID. A binding to another principal's ID would let that principal's
+ * certificate obtain access as the subject. */
 static lapse_result require_own_spiffe_id(const struct requirement *at, const struct policy_request *request)
 {
     struct slice given = request->terms->binding.spiffe_id, subject = request->terms->subject;
@@ -483,8 +484,8 @@ static lapse_result refuse_denied(const struct policy_decision *denied, const st
                       (const char *)why.data);
 }
 
-/* Appends advice on how an operator can allow more. It is used if only a fallback rule applies, which means that no
- * policy covers the resource specifically. */
+/* Appends advice on how an operator can allow more. The advice is used if only a fallback rule applies, which means
+ * that no policy covers the resource specifically. */
 static lapse_result add_how_to_widen(lapse_result result, const struct policy *policy, struct lapse_error *error)
 {
     if (error == NULL)
@@ -524,8 +525,8 @@ static lapse_result refuse_unmatched(struct query *query, struct lapse_error *er
     return result;
 }
 
-/* Validates a request for a role. Nodes check only the subject and state of a role grant, so it must have no other
- * conditions, which they would not enforce. Returns NULL on success, or a static error message. */
+/* Validates a request for a role. Nodes check only the subject and state of a role grant, so the grant must have no
+ * other conditions, because nodes would not enforce them. Returns NULL on success, or a static error message. */
 static const char *find_fault_for_role(const struct query *query)
 {
     const struct grant *terms = query->terms;

@@ -450,8 +450,8 @@ static lapse_result check_reachable(struct site *site, const struct policy *poli
     hider = policy_rule_hidden_by(policy, i);
     if (hider == NULL)
         return lapse_ok();
-    /* A pattern never grants a role, so this rule would in fact apply. It is still rejected, because all feature levels
-     * must reject the same policies. */
+    /* A resource pattern never matches the resource of a role, so this rule would apply although an earlier rule
+     * appears to shadow it. The rule is still rejected, because all feature levels must reject the same policies. */
     for (uint32_t r = 0; r < rule->resources.n && !hider->deny; r++)
         if (admin_role_of_resource(rule->resources.items[r]) != 0)
             return REFUSE(site, "name", -1,

@@ -14,8 +14,8 @@ struct review {
     struct slice comment, closed_by;
     int64_t closed_ms;
     uint64_t revision;
-    struct slice approvers;   /* The grant's approvers, separated by spaces. They cannot close the review. */
-    struct slice responsible; /* The responsible person, who cannot close it either. */
+    struct slice approvers;   /* The grant's approvers, separated by spaces. Approvers cannot close the review. */
+    struct slice responsible; /* The grant's responsible person, who cannot close the review. */
 };
 
 /* Maximum encoded size of a review, including its approvers. */

@@ -7,7 +7,7 @@
 
 /* lapse.v1.TaskBudget, TaskState, TaskRefusal and Task document the members. Slices are borrowed. */
 struct task_budget {
-    int64_t time_ms; /* 0 if there is no budget. */
+    int64_t time_ms; /* The task's maximum duration; 0 if there is no budget. */
     uint32_t uses, helpers, requests;
     int64_t pause_ms;
 };

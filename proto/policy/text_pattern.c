@@ -288,7 +288,7 @@ struct places {
     uint64_t words[POSITION_WORDS];
 };
 
-/* Size of the cache of accepting states. Every ASCII character has its own slot. */
+/* Size of the cache that maps a character to the states that accept it. Every ASCII character has its own slot. */
 #define MEMO_SLOTS 128u
 
 /* The state of the matcher. The states that accept a character are computed once and cached, so a step costs only a few
