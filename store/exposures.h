@@ -1,6 +1,6 @@
 /* Queries about exposures: committed records that access may still be usable although no grant allows it
- * (docs/design/exposures.md). Call them on the store's thread. An exposure and its slices are valid until the
- * next apply. */
+ * (docs/design/exposures.md). Call these functions on the store's thread. An exposure and its slices are valid until
+ * the next apply. */
 #ifndef LAPSE_STORE_EXPOSURES_H
 #define LAPSE_STORE_EXPOSURES_H
 
@@ -8,18 +8,19 @@
 
 struct store;
 
-/* `cursor` has at most LIMIT_OBJECT_NAME printable bytes, and is the same on all nodes. Return false to stop. */
+/* Callback for each exposure; it returns false to stop. `cursor` identifies the exposure for pagination, has at most
+ * LIMIT_OBJECT_NAME printable bytes, and is the same on all nodes. */
 typedef bool (*store_exposure_cb)(void *arg, const struct exposure *exposure, struct slice cursor);
 
 /* Returns the number of open exposures. */
 uint32_t store_exposures_open(const struct store *store);
 /* Visits the open exposures that `selector` selects, grouped by principal and enforcement point. Starts after the
- * exposure with the cursor `after`, which may no longer exist; empty: starts with the first. The visited
- * exposure is valid only during the callback, and its `grants_dropped` is current. */
+ * exposure with the cursor `after`, which may no longer exist, or with the first exposure if `after` is empty. The
+ * visited exposure is valid only during the callback, and its `grants_dropped` is current. */
 void store_exposure_list(const struct store *store, const struct exposure_selector *selector, struct slice after,
                          store_exposure_cb visit, void *arg);
-/* Visits the exposures that match a barrier's selector now, including those of the kind EXPOSURE_CHECK_ONLY. Visits
- * none if the barrier is unknown or has succeeded. */
+/* Visits the exposures that currently affect the access that a barrier ended, including those of the kind
+ * EXPOSURE_CHECK_ONLY. Visits none if the barrier is unknown or has succeeded. */
 void store_barrier_exposures(const struct store *store, uint64_t id, store_exposure_cb visit, void *arg);
 /* Returns true if an enforcement point has reported that it could not verify the termination of this session, and the
  * exposure is open. */

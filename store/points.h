@@ -4,20 +4,20 @@
  *                       |                                                 |
  *                       '---------------- DEREGISTER_POINT ---------------+--> removed: POINT_ENDED, and a receipt
  *                                                                              in each of its open barriers
- *
  *   REVOKE, or a bulk revocation completes --> barrier is open; the points in scope are counted
  *                                                 --a receipt from each point--> BARRIER_COMPLETED
  *
- * A revocation opens its barrier in the same command. The store does not track leases. The leader does
- * (node/leases/lease_leader.h), and it submits its findings as receipts. The store counts the receipts itself, so a
- * leader that overlooks a point cannot complete a barrier. These rules apply in addition to the comments below:
+ * A revocation opens its barrier in the same command. The store does not track leases. The leader tracks them
+ * (node/leases/lease_leader.h), and submits each point's confirmation or lease expiry as a receipt. The store counts
+ * the receipts itself, so a leader that overlooks a point cannot complete a barrier. These rules apply in addition to
+ * the comments below:
  * - A point's ID belongs to the principal of its registered instances. REGISTER_POINT from another principal, or with a
  *   scope that the principal may not guard, is rejected with PERMISSION_DENIED. Repeating a registration with equal
- *   parameters changes nothing and returns its revision. With different parameters it returns ALREADY_EXISTS. Exceeding
- *   LIMIT_POINTS, LIMIT_POINTS_PER_PRINCIPAL or LIMIT_POINT_INSTANCES returns RESOURCE_EXHAUSTED.
+ *   parameters changes nothing and returns its revision. Repeating it with different parameters returns ALREADY_EXISTS.
+ *   Exceeding LIMIT_POINTS, LIMIT_POINTS_PER_PRINCIPAL or LIMIT_POINT_INSTANCES returns RESOURCE_EXHAUSTED.
  * - An instance is in the scope of a barrier if it registered before the barrier, is LIVE or FENCED, and has an
- *   overlapping scope. A barrier without such instances completes immediately. It has no event of its own unless its
- *   outcome is unsuccessful.
+ *   overlapping scope. A barrier without such instances completes immediately. Such a barrier has no event of its own
+ *   unless its outcome is unsuccessful.
  * - A receipt is ignored if its barrier is unknown, is complete or already has a receipt of that instance, or if the
  *   instance is not in scope. Leaders may therefore submit a receipt more than once.
  * - A removed instance cannot register again while a stored barrier refers to it (FAILED_PRECONDITION).
@@ -27,8 +27,9 @@
  * - Each receipt appears in one RECEIPTS event, before the barrier's BARRIER_COMPLETED event. A RECEIPTS event is
  *   emitted as soon as it is full, and the last one when the barrier completes.
  * - Completed barriers and their receipts are removed after the retention period of ended grants. When LIMIT_RECEIPTS
- *   is exceeded they are removed earlier, oldest first. Beyond LIMIT_BARRIERS_OPEN, or if the receipts of open barriers
- *   would exceed their limit, a revocation still takes effect, but its barrier is `untracked` and never completes.
+ *   is exceeded completed barriers are removed earlier, oldest first. Beyond LIMIT_BARRIERS_OPEN, or if the receipts of
+ *   open barriers would exceed their limit, a revocation still takes effect, but its barrier is `untracked` and never
+ *   completes.
  * - REPORT_SESSION_START requires a registered instance that the caller owns, and a grant in its scope that has been
  *   active. */
 #ifndef LAPSE_STORE_POINTS_H
@@ -54,8 +55,8 @@ uint32_t store_point_upper_bound(const struct store *store, struct slice id, uin
 bool store_point_after(const struct store *store, uint64_t revision, struct point *point);
 /* A journal of the instances that were fenced or removed, for callers that maintain tables of points. It is not
  * replicated state: each store counts from 0, also after a restore. store_point_changes() returns the number of the
- * next change. store_point_change() takes a smaller number. It returns false if the journal no longer has that change,
- * and the caller must then scan all points. */
+ * next change. store_point_change() reads an earlier change by its number. That function returns false if the journal
+ * no longer has that change, and the caller must then scan all points. */
 uint64_t store_point_changes(const struct store *store);
 bool store_point_change(const struct store *store, uint64_t number, struct random_id *instance);
 /* Visits the points whose scope overlaps `resource`, in canonical order. Stops and returns false if the visitor returns
@@ -71,16 +72,17 @@ bool store_guards(const struct store *store, struct slice principal, struct slic
  * progress are included. Returns false if there is none. */
 bool store_barrier_next_open(const struct store *store, uint64_t after, struct barrier *barrier);
 uint32_t store_barriers_open(const struct store *store);
-/* This function and the next evaluate an unsuccessful outcome again, against the current exposures. */
+/* store_barrier_get() and store_barrier_of() re-evaluate an unsuccessful outcome against the exposures that are open
+ * now. */
 bool store_barrier_get(const struct store *store, uint64_t id, struct barrier *barrier);
 /* Reads the barrier of the command that ended the grant or one of its ancestors, while the store has both the grant and
- * the barrier. A bulk revocation has no barrier for each grant. It has a single barrier, whose ID is that of the bulk
- * revocation. */
+ * the barrier. A bulk revocation has no barrier for each grant. The whole bulk revocation has a single barrier with the
+ * same ID. */
 bool store_barrier_of(const struct store *store, struct grant_id grant, struct barrier *barrier);
 /* Returns true if the instance is in the scope of this open barrier and has no receipt yet. */
 bool store_barrier_waits_for(const struct store *store, uint64_t id, struct random_id instance);
-/* Finds the next instance that the barrier waits for, in order of registration, and advances `*place` past it. Start
- * with `*place` set to 0. Returns false if there is none. */
+/* Finds the next instance that the barrier waits for, in order of registration, and advances `*cursor` past it. Start
+ * with `*cursor` set to 0. Returns false if there is none. */
 bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t *cursor, struct random_id *instance);
 /* Visits the receipts of a barrier. `point` is the enforcement point's ID. Returns false if the barrier does not
  * exist. */
@@ -88,7 +90,7 @@ typedef void (*store_receipt_cb)(void *arg, const struct receipt *receipt, struc
 bool store_barrier_receipts(const struct store *store, uint64_t id, store_receipt_cb visit, void *arg);
 
 bool store_session_get(const struct store *store, struct random_id id, struct session *session);
-/* A cursor over all sessions, which are ordered by the age of their points and then by ID. It is the same on all
+/* A cursor over all sessions, which are ordered by the age of their points and then by ID. A cursor is valid on all
  * nodes. */
 struct session_cursor {
     uint64_t point; /* The revision at which the session's point registered. */

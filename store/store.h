@@ -1,4 +1,5 @@
-/* The grant state machine. It is pure, deterministic and single-threaded, except for frozen views (see store_freeze).
+/* The grant state machine. It performs no I/O and is deterministic. It is single-threaded, except that another thread
+ * may read a snapshot (see store_freeze).
  *
  * Its only inputs are commands, which contain any random IDs, and the time of each command. Two stores that have
  * applied the same commands at the same times have the same digest and the same snapshot bytes, regardless of the
@@ -58,7 +59,7 @@ enum store_event_type {
     STORE_EVENT_REVIEW_OVERDUE = 32,
     STORE_EVENT_REVIEW_CLOSED = 33,
     STORE_EVENT_TOKEN_SET = 34,
-    STORE_EVENT_RECEIPTS = 35, /* Evidence: the receipts of a barrier that were counted. */
+    STORE_EVENT_RECEIPTS = 35, /* Records the receipts that a barrier has counted, as evidence for the audit log. */
     STORE_EVENT_OFFBOARDED = 36,
     STORE_EVENT_DOMAINS_CHANGED = 37,
     STORE_EVENT_SESSION_ENDING = 38, /* Instructs the session's enforcement point to terminate it. */
@@ -108,7 +109,7 @@ struct store_event {
     struct slice member; /* Set for ROLES_CHANGED. */
     uint32_t roles;
     struct slice scope;
-    /* Each of these pointers is NULL unless the event's type concerns it. */
+    /* Each of the following pointers is NULL unless events of this type carry that kind of data. */
     const struct point *point;
     const struct barrier *barrier;
     const struct session *session;
@@ -119,8 +120,8 @@ struct store_event {
     struct slice receipts;  /* For RECEIPTS: the encoded lapse.v1.Receipt messages. */
     struct slice exposures; /* For BARRIER_COMPLETED: the encoded lapse.v1.Exposure messages. */
     struct slice changes;   /* For CHANGES_APPLIED: the encoded lapse.v1.ChangeSet. */
-    /* The ID of the barrier for the access that the event ended, or 0. Once it is known, `barrier_points` is the number
-     * of enforcement points that must confirm. */
+    /* The ID of the barrier for the access that the event ended, or 0. If `has_barrier_points` is true,
+     * `barrier_points` is the number of enforcement points that must confirm. */
     uint64_t barrier_id;
     bool has_barrier_points;
     uint32_t barrier_points;
@@ -130,10 +131,10 @@ struct store_event {
     const struct chain_head *head; /* The head of the audit chain right after the event. */
 };
 
-/* The result of a command, for its caller. A rejected command has an error code and a message. It emits no events,
- * unless it is a request whose task records the refusal.
+/* The result of a command, for its caller. A rejected command has an error code and a message. A rejected command emits
+ * no events, unless it is a request whose task records the refusal.
  *
- * A retry with the same request key gets the first outcome (code, grant, revision) again, with `repeated` set and
+ * A retry with the same idempotency key gets the first outcome (code, grant, revision) again, with `repeated` set and
  * without events. The same key with different content is rejected with ALREADY_EXISTS. Only commands that took effect
  * are remembered, so a rejected command may succeed when it is retried. */
 struct store_outcome {
@@ -165,23 +166,24 @@ void store_free(struct store *store);
  * - A request times out at pending_until, or at its absolute deadline if that is earlier. A grant is never approved for
  *   a period that has passed.
  * - Every command treats a grant as EXPIRED from its deadline on, a request as TIMED_OUT from its pending_until on, and
- *   a descendant of an ended grant as REVOKED, although the event follows only with the next ADVANCE (G3).
- * - A child inherits each member of its parent's binding that it leaves empty. It may only narrow the binding. A child
- *   for another subject is bound to that subject's identity instead of the holder's.
- * - When a grant ends, its descendants end too. Up to LIMIT_CASCADE of them end in the same command, and the others
- *   with ADVANCE, which is due immediately. They become REVOKED, or CANCELLED if they were PENDING, with the reason
- *   "parent ended" and the actor that ended the parent. A descendant whose own time has passed becomes EXPIRED or
- *   TIMED_OUT instead.
+ *   a descendant of an ended grant as REVOKED, although the event follows only with the next ADVANCE, the command that
+ *   processes timers (G3).
+ * - A child inherits each member of its parent's binding that it leaves empty. A child may only narrow the binding. A
+ *   child for another subject is bound to that subject's identity instead of the holder's.
+ * - When a grant ends, its descendants end too. Up to LIMIT_CASCADE descendants end in the same command, and the rest
+ *   with ADVANCE, which is due immediately. Descendants become REVOKED, or CANCELLED if they were PENDING, with the
+ *   reason "parent ended" and the actor that ended the parent. A descendant whose own time has passed becomes EXPIRED
+ *   or TIMED_OUT instead.
  * - Grants that extend one another form one access. REVOKE or COMPLETE of one grant first ends all other live grants of
  *   the series, in the same command. A PENDING extension becomes CANCELLED. REVOKE_MATCHING affects only the grants
  *   that match.
  * - REVOKE_MATCHING revokes the grants that are live and match when it is applied, and their descendants. It cancels
  *   PENDING grants. If an index yields few grants, they end in the same command, between BULK_REVOCATION_STARTED and
- *   BULK_REVOCATION_COMPLETED. Otherwise they end in slices with ADVANCE, which is due immediately, and several such
- *   commands run one after another. All of these grants count as ended from BULK_REVOCATION_STARTED on, whose revision
- *   is the outcome's.
+ *   BULK_REVOCATION_COMPLETED. Otherwise the grants end in batches with ADVANCE, which is due immediately, and several
+ *   bulk revocations run one after another. All of these grants count as ended from BULK_REVOCATION_STARTED on, whose
+ *   revision is the outcome's.
  * - An ended grant is removed after its retention period, or earlier if the number or size of ended grants exceeds its
- *   limit. It is never removed before its children. Removal emits no event. */
+ *   limit. A grant is never removed before its children. Removal emits no event. */
 
 /* Applies one command at `time_ms`, which is clamped so that time never runs backwards. Calls `on_event` synchronously,
  * in revision order. The callback must not call functions that change the store. This function cannot fail: errors are
@@ -191,8 +193,8 @@ void store_apply(struct store *store, const struct command *command, int64_t tim
 
 /* Returns true if store_apply() would change anything at `time_ms`. Otherwise `outcome` contains the caller's result:
  * the reason for the rejection, or the outcome of an earlier attempt. This function changes no state, but it
- * invalidates the store's slices like an apply. Use it only for commands with a request key, because the cluster's own
- * commands may take effect without an event. */
+ * invalidates the store's slices as store_apply() does. Use it only for commands with an idempotency key, because the
+ * cluster's own commands may take effect without an event. */
 bool store_would_change(struct store *store, const struct command *command, int64_t time_ms,
                         struct store_outcome *outcome) LAPSE_MUST_USE;
 
@@ -202,8 +204,8 @@ uint32_t store_level(const struct store *store); /* The feature level (proto/com
 struct slice store_cluster(const struct store *store);
 /* Reads how the epoch started. Returns false for a cluster's first epoch. The slices are valid until the next apply. */
 bool store_epoch_start(const struct store *store, struct epoch_start *start);
-/* After a restore the cluster is closed until an operator opens it. It then serves only operators and denies all
- * access. */
+/* After a restore the cluster is closed until an operator opens it. While it is closed, the cluster serves only
+ * operators and denies all access. */
 #define CLUSTER_IS_CLOSED                                                                                              \
     "this cluster was restored and accepts only operators until an operator opens it; see `lapse cluster open`"
 bool store_is_closed(const struct store *store);
@@ -215,8 +217,8 @@ bool store_serves(const struct store *store, struct slice principal);
 /* Returns the state of cluster time. While the time is unverified, checks return LOCKED and no enforcement point's
  * lease is renewed. */
 const struct cluster_time *store_cluster_time(const struct store *store);
-/* Returns true if leases may be based on the older evidence that distant nodes need (node/leases/lease.h). The setting
- * is permanent. */
+/* Returns true if leases may be based on an older confirmation of the leader by a quorum, as nodes with long round-trip
+ * times require (node/leases/lease.h). The setting is permanent. */
 bool store_has_distant_nodes(const struct store *store);
 /* Returns the lifecycle settings, with defaults for unset values. The slices are valid until the next apply. */
 struct lifecycle_settings store_lifecycle(const struct store *store);
@@ -240,8 +242,8 @@ struct store_digest {
 };
 struct store_digest store_digest(const struct store *store);
 
-/* Returns the head of the audit chain at store_revision(). It is part of the digest, and equal on all nodes at the same
- * revision. */
+/* Returns the head of the audit chain at store_revision(). The head is part of the store's digest, and is equal on all
+ * nodes at the same revision. */
 const struct chain_head *store_chain_head(const struct store *store);
 
 /* Returns the policy, lock or other object with this name, or NULL. The object is valid until the next apply. */
@@ -254,8 +256,8 @@ uint32_t store_object_from(const struct store *store, enum object_kind kind, str
 const char *store_leaver_state(const struct store *store, struct slice principal, int64_t now_ms);
 /* Returns the number of objects whose names begin with `start`, which must end with a space. */
 uint32_t store_objects_count(const struct store *store, enum object_kind kind, struct slice start);
-/* Returns true if the principal is the AI agent, a helper, the requester or the responsible person of an
- * OBJECT_TASK. */
+/* Returns true if the principal is the AI agent, the subject of another grant, the requester or the responsible person
+ * of an OBJECT_TASK. */
 bool store_task_concerns(const struct store *store, const struct object *task, struct slice principal);
 /* Returns true if a lock denies the query. */
 bool store_locked(const struct store *store, const struct grant_query *query, int64_t now_ms);
@@ -272,8 +274,8 @@ void store_counts(const struct store *store, struct store_counts *counts);
  * LIMIT_MEMORY_SHARE_MIN. */
 bool store_holds_much(const struct store *store, struct slice requester);
 
-/* Returns the roles of a principal and of the groups of its newest login: the union of all matching bindings and of its
- * role grants. A locked principal has no roles. */
+/* Returns all roles that are assigned to a principal or to the groups of its newest login, and the roles from its
+ * active role grants. A locked principal has no roles. */
 uint32_t store_roles_of(const struct store *store, struct slice principal);
 /* store_roles_of_login() returns the caller's roles, using the groups of the login whose key is `key`. It returns no
  * roles if that login is no longer valid. An empty key denotes a certificate that does not belong to a login, and has
@@ -287,12 +289,13 @@ uint32_t store_roles_of_login(const struct store *store, struct slice principal,
  * earliest deadline of the role grants that contribute, or to 0 if there are none. */
 uint32_t store_roles_at(const struct store *store, struct slice principal, struct slice key, int64_t now_ms,
                         int64_t *until_ms);
-/* Works like store_roles_at(), but ignores role grants. */
+/* Works like store_roles_at(), but ignores the temporary roles that come from grants. */
 uint32_t store_standing_roles(const struct store *store, struct slice principal, struct slice key, int64_t now_ms);
 struct store_admin_counts {
     uint32_t temporary; /* Active role grants. */
-    uint32_t ending;    /* Bindings that expire, or reach a campaign's deadline, within LIMIT_ROLE_EXPIRY_WARN_MS. */
-    uint32_t kept;      /* Expired bindings that are kept because the cluster has no other operator. */
+    /* Role assignments that expire, or reach a campaign's deadline, within LIMIT_ROLE_EXPIRY_WARN_MS. */
+    uint32_t ending;
+    uint32_t kept; /* Expired role assignments that are kept because the cluster has no other operator. */
 };
 /* Counts admin roles. Scans all role expiries and role grants. */
 void store_admin_counts(const struct store *store, int64_t now_ms, struct store_admin_counts *counts);
@@ -312,24 +315,24 @@ bool store_account_of(const struct store *store, struct slice person, struct acc
 /* Reads the account with which `login` was created. Returns false if that account belongs to no person in this cluster.
  * The slices are valid until the next apply. */
 bool store_account_by(const struct store *store, const struct login *login, struct account *account);
-/* Returns the number of accounts that a SCIM client has disabled, but that keep access because they belong to the last
+/* Returns the number of accounts that a SCIM client has disabled, but which keep access because they belong to the last
  * operator. */
 uint32_t store_operators_spared(const struct store *store);
 /* Returns PERMISSION_DENIED, with the reason, if a SCIM client has disabled the principal. */
 lapse_result store_is_enabled(const struct store *store, struct slice principal,
                               struct lapse_error *error) LAPSE_MUST_USE;
 bool store_login_is_live(const struct store *store, struct slice principal, struct slice key);
-/* Sets `named[i]` for each group that a role binding, a policy rule or an eligibility refers to. If several groups
+/* Sets `named[i]` for each group that a role assignment, a policy rule or an eligibility refers to. If several groups
  * match one prefix, marking one of them is sufficient. */
 void store_groups_named(const struct store *store, const struct slice *groups, uint32_t n, bool *named);
-/* Returns the roles bound to the principal's name, even if it is locked. This distinguishes an unknown caller from a
- * locked one, which may still give up its own access. */
+/* Returns the roles assigned to the principal's name, even if the principal is locked. The result distinguishes an
+ * unknown caller from a locked caller, which may still give up its own access. */
 uint32_t store_roles_bound(const struct store *store, struct slice principal);
-/* Returns the roles that the principal has only because of the part of its name after the first `given` bytes. Any
- * party that can choose that part can obtain these roles. */
+/* Returns the roles that the principal has, but that not every name with the same first `given` bytes has. Any party
+ * that can choose the rest of its name can obtain these roles. */
 uint32_t store_roles_by_choice(const struct store *store, struct slice principal, size_t given);
-/* Reads the binding at position `i` in canonical order. Returns false past the last binding. The slices are valid until
- * the next apply. */
+/* Reads the role assignment at position `i` in canonical order. Returns false past the last assignment. The slices are
+ * valid until the next apply. */
 bool store_role_at(const struct store *store, uint32_t i, struct role_binding *binding);
 
 /* Reads the grant with this ID, or returns false. The slices are valid until the next apply. */
@@ -342,8 +345,8 @@ struct grant_id store_extension(const struct store *store, struct grant_id id);
 bool store_filter_matches(const struct store_filter *filter, const struct grant *grant);
 
 /* Visits the matching grants in a stable order, using the best available index. Start with `*cursor` set to 0. The call
- * advances it past the examined grants, of which there are at most `scan_max`. The visitor returns false to stop, and
- * its grant then counts as visited. Returns true if there may be more.
+ * advances the cursor past the examined grants, of which there are at most `scan_max`. The visitor returns false to
+ * stop, and the grant that it received then counts as visited. Returns true if there may be more.
  *
  * A grant that exists during the whole scan is visited exactly once. A grant that is added or removed meanwhile may be
  * omitted. The cursor stays valid across applies, but only for this store object and this filter, because a restored
@@ -362,21 +365,21 @@ enum grant_verdict store_check(const struct store *store, const struct grant_que
 /* The caller of a preview, and the principal that the preview is for. */
 struct store_previewer {
     struct slice caller, login; /* As in struct command. */
-    /* The presenter that the caller, an enforcement point, has authenticated. `key` is set only if it belongs to a
-     * login. If the subject is empty, the preview is for the caller itself. */
+    /* The user, with credentials, that the caller (an enforcement point) has authenticated. `key` is set only if the
+     * key belongs to a login. If the subject is empty, the preview is for the caller itself. */
     struct grant_query presenter;
     bool any_login; /* Assume that the rule's login conditions are met, since the user can log in again. */
 };
 /* Predicts the result of a request for this resource and action at `now_ms`, without changing anything. Adds the number
- * of examined grants to `*looked`. The slices of `access_preview` are valid until the next apply or preview, and its
- * refusal points into `error`. Returns PERMISSION_DENIED or FAILED_PRECONDITION if the caller may not receive
- * information about the presenter. */
+ * of examined grants to `*n_examined`. The slices of `access_preview` are valid until the next apply or preview, and
+ * its refusal points into `error`. Returns PERMISSION_DENIED or FAILED_PRECONDITION if the caller may not receive
+ * information about the user in `previewer->presenter`. */
 lapse_result store_preview(const struct store *store, const struct store_previewer *previewer, struct slice resource,
-                           struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *n_examined,
-                           struct lapse_error *error) LAPSE_MUST_USE;
+                           struct slice action, int64_t now_ms, struct access_preview *access_preview,
+                           uint32_t *n_examined, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Visits offers: the resources and actions that enforcement points serve and that the caller holds or may request
- * (docs/design/enforcement.md#catalogs). `previewer` must have no presenter.
+ * (docs/design/enforcement.md#catalogs). `previewer->presenter` must be empty.
  *
  * The offers are ordered by resource and action, and each is valid only during its visit. Start with `*cursor` set to
  * 0. Returns true if there may be more, and `*cursor` is then the position at which to resume. */

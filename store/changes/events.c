@@ -1,7 +1,7 @@
 #include "store/changes/events.h"
 
-/* Adds the announced barrier to the event. An expiry or timeout needs no confirmation, even if it is detected while an
- * ancestor is revoked. */
+/* Adds the barrier that barrier_announce() has set to the event. An expiry or timeout gets no barrier, because
+ * enforcement points need not confirm it, even if it is detected during the revocation of an ancestor. */
 static void name_barrier(const struct apply *apply, struct store_event *event)
 {
     if (event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_TIMED_OUT)

@@ -1,12 +1,12 @@
-/* Emits events. Each event has its own revision, extends the audit chain and is passed to the callback of
- * store_apply(). */
+/* Emits events. Each event has its own revision, is added to the audit log's hash chain, and is passed to the callback
+ * of store_apply(). */
 #ifndef LAPSE_STORE_CHANGES_EVENTS_H
 #define LAPSE_STORE_CHANGES_EVENTS_H
 
 #include "store/state/apply.h"
 
-/* Completes `event` with the current revision, the time, the actor and the announced barrier, and emits it. Does
- * nothing during the trial run of a change set. */
+/* Completes `event` with the current revision, the time, the actor and the barrier that barrier_announce() has set, and
+ * emits the event. Does nothing during the trial run of a change set. */
 void events_emit_at_revision(struct apply *apply, struct store_event *event);
 /* Increments the store's revision. The caller must emit one event with events_emit_at_revision() afterwards. */
 void events_next_revision(struct store *store);

@@ -31,7 +31,7 @@ static void unindex_account(struct store *store, const struct object *object)
     accounts_index_remove(store, object, account.person);
 }
 
-/* Counts locks by kind, so that lookups can be skipped in the common case that there are none. */
+/* Counts locks by kind, so that lookups can be skipped in the common case that no lock of that kind exists. */
 static void count_lock(struct store *store, const struct object *object, uint32_t more)
 {
     const struct lock lock = locks_read(object);

@@ -9,7 +9,7 @@
 struct object_module {
     /* Validates an object from a snapshot. Returns NULL, or a description of the defect. */
     const char *(*check)(const struct store *store, const struct object *object);
-    /* Called when the object's `due_ms` is reached. It must remove the object or change its `due_ms`. */
+    /* Called when the object's `due_ms` is reached. The callback must remove the object or change its `due_ms`. */
     void (*due)(struct apply *apply, const struct object *object);
 };
 
@@ -26,8 +26,8 @@ void objects_write(struct store *store, const struct object *object);
  * stored object if `last` is NULL. */
 void objects_delete(struct apply *apply, enum store_event_type type, enum object_kind kind, struct slice name,
                     const struct object *last);
-/* Undoes the changes in `journal`, including their effect on the indexes. The journal must be detached from the
- * table. */
+/* Undoes the changes in `journal`, including their effect on the indexes. The object table must no longer record
+ * changes in this journal. */
 void objects_roll_back(struct store *store, const struct object_journal *journal);
 
 #endif

@@ -77,8 +77,8 @@ lapse_result preference_validate(const struct command *command, struct lapse_err
     return result;
 }
 
-/* Setting the same list again also counts as a change: it ends the pause that follows a leadership transfer
- * (raft/replica/replica_prefer.c). */
+/* Setting the same list again also counts as a change: it resumes the enforcement of the preference, which pauses after
+ * a leadership transfer (raft/replica/replica_prefer.c). */
 lapse_result preference_apply(struct apply *apply)
 {
     struct buf *scratch = &apply->store->scratch;

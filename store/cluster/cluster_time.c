@@ -4,9 +4,9 @@
  *                                                                           '--> earlier time: slow down
  *   cluster time is ahead of real time --------------------------SET_TIME------> slow down
  *
- * Cluster time never goes backwards. To slow down, it runs at half speed until real time has caught up. It jumps
- * forward only while it is unverified, because enforcement points otherwise rely on it. While it is unverified, no
- * access is allowed and no point has a lease.
+ * Cluster time never goes backwards. To slow down, it runs at half speed until real time has caught up. Cluster time
+ * jumps forward only while it is unverified, because enforcement points otherwise rely on it. While the time is
+ * unverified, no access is allowed and no point has a lease.
  *
  * While cluster time runs at half speed, durations are shortened, so that they last as long in real time as the caller
  * requested. */
@@ -18,7 +18,7 @@
 #include "store/changes/objects.h"
 #include "store/grants/bulk_revocations.h"
 
-/* Tolerance for a time that an operator has entered. */
+/* A time that an operator has entered counts as equal to cluster time if they differ by at most this much. */
 #define TOLERANCE_MS 2000
 
 /* --- The clock object --------------------------------------------------------------------------------------------- */
@@ -66,7 +66,7 @@ static lapse_result mark_unverified(struct apply *apply)
     return lapse_ok();
 }
 
-/* Returns the time until which the clock must run at half speed to lose its lead, or 0 if it is not ahead. */
+/* Returns the time until which the clock must run at half speed for real time to catch up, or 0 if it is not ahead. */
 static int64_t slow_until(int64_t now_ms, int64_t ahead_ms)
 {
     if (ahead_ms <= TOLERANCE_MS)

@@ -10,9 +10,9 @@
 
 /* Validates the clock object in a snapshot. Returns NULL, or a description of the defect. */
 const char *cluster_time_check(const struct store *store, struct slice value);
-/* Validates one of these commands. */
+/* Validates a command that corrects cluster time or marks it as unverified. */
 lapse_result cluster_time_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
-/* Applies one of these commands. */
+/* Applies a command that corrects cluster time or marks it as unverified. */
 lapse_result cluster_time_apply(struct apply *apply) LAPSE_MUST_USE;
 
 #endif

@@ -6,9 +6,9 @@
  *
  * The changes after the restored state are unknown. Any grant may have been revoked, so all grants are revoked.
  * Enforcement points may have registered, and may hold leases from nodes that are no longer in this cluster. One
- * placeholder point represents all of them, and no revocation is confirmed before its lease has expired. That lease
- * starts to run out when an operator opens the cluster, and thereby confirms that the old nodes are stopped
- * (node/leases/lease_table.c). */
+ * placeholder point represents all of these unknown points, and no revocation is confirmed before its lease has
+ * expired. That lease starts to run out when an operator opens the cluster, and thereby confirms that the old nodes are
+ * stopped (node/leases/lease_table.c). */
 #include "store/cluster/epochs.h"
 
 #include "proto/model.h"
@@ -92,7 +92,7 @@ static lapse_result begin_new_epoch(struct apply *apply)
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     store->epoch = command->begin_epoch.epoch;
-    /* The preference names the node IDs of the previous cluster. */
+    /* Remove the leader preference, because it names the node IDs of the cluster before the restore. */
     if (store_preference(store).set_ms != 0)
         object_remove(&store->objects, &store->sum, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
     if (command->begin_epoch.recovery_operator.len > 0)

@@ -1,8 +1,8 @@
 /* The feature level determines what the log may contain (proto/command/levels.h).
  *
- * It can only be raised. Enforcement points that support only a lower level block the upgrade, unless the command skips
- * them. Skipped points are fenced, and rejected until they are upgraded. The leader checks that all nodes support the
- * level (node/core/core_upgrade.c). */
+ * The level can only be raised. Enforcement points that support only a lower level block the upgrade, unless the
+ * command skips them. Skipped points are fenced, and rejected until they are upgraded. The leader checks that all nodes
+ * support the level (node/core/core_upgrade.c). */
 #include "store/cluster/feature_level.h"
 
 #include <stdio.h>
@@ -47,7 +47,7 @@ static bool is_named(struct slice ids, struct slice id)
     return false;
 }
 
-/* Returns true if the point is live and does not support this level. */
+/* Returns true if the point is registered, is not fenced, and does not support this level. */
 static bool is_too_old(const struct point_item *item, uint32_t level)
 {
     return item->state == POINT_LIVE && item->level < level;

@@ -33,7 +33,7 @@ lapse_result hooks_apply(struct apply *apply)
     if (was == NULL && store->objects.kinds[OBJECT_HOOK].n == LIMIT_HOOKS)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the cluster has reached the limit of %u webhooks",
                           LIMIT_HOOKS);
-    /* A former leader may submit a revision that its successor has already passed. */
+    /* Ignore an older revision, because a former leader may submit one that the current leader has already passed. */
     if (was != NULL && object_hook_revision(was) >= command->set_webhook_cursor.revision)
         return lapse_ok();
     for (int i = 0; i < OBJECT_HOOK_BYTES; i++)

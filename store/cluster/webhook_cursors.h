@@ -1,4 +1,4 @@
-/* The revision up to which each webhook has accepted events. A new leader resumes delivery from there. */
+/* The revision up to which each webhook has accepted events. A new leader resumes delivery from that revision. */
 #ifndef LAPSE_STORE_CLUSTER_WEBHOOK_CURSORS_H
 #define LAPSE_STORE_CLUSTER_WEBHOOK_CURSORS_H
 

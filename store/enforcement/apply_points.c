@@ -44,7 +44,8 @@ static void emit_point_event(struct apply *apply, enum store_event_type type, ui
 
 /* Removal */
 
-/* Removes an instance. Receipts may still refer to its ID, so the item remains until the last of them is removed. */
+/* Removes an instance of an enforcement point. Receipts may still refer to the instance, so its entry in the table
+ * remains until the last of those receipts is removed. */
 static void retire_point(struct store *store, uint32_t item)
 {
     struct points *points = &store->points;
@@ -100,7 +101,7 @@ static lapse_result check_known(struct apply *apply, uint32_t item)
     return report_unchanged(apply, u48_get(point->revision));
 }
 
-/* The ID must be unused, or belong to the caller. */
+/* Checks that the enforcement point's ID is unused, or belongs to the caller. */
 static lapse_result check_id(struct apply *apply)
 {
     const struct store *store = apply->store;
@@ -255,7 +256,7 @@ void points_register_unknown(struct apply *apply, struct slice principal)
         exposure_replace(apply, earlier.first, &exposure, "the cluster was restored again");
     else
         exposure_open(apply, &exposure);
-    /* An earlier restore may have registered the instance already. */
+    /* An earlier restore may already have registered the placeholder instance for unknown points. */
     if (points_of_principal(&apply->store->points, strings_find(&apply->store->strings, principal), &first) > 0)
         return;
     /* The epoch number serves as the instance ID. It does not collide with other instance IDs, which are random. */
@@ -321,7 +322,8 @@ static lapse_result check_session_grant(struct apply *apply, uint32_t point)
     if (!scope_overlaps(scope, store_string(store, store_record(store, slot)->resource)))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the grant is for a resource outside this enforcement point's scope");
-    /* The report may arrive after the grant has ended or was locked. That session matters most to an auditor. */
+    /* Accept the report even if the grant has ended or was locked, because such a session matters most to an
+     * auditor. */
     if (u48_get(store_record(store, slot)->activated_ms) == 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "the grant is %s and was never active, so it has no sessions",
@@ -329,14 +331,16 @@ static lapse_result check_session_grant(struct apply *apply, uint32_t point)
     return lapse_ok();
 }
 
-/* One principal may open a session only while it has fewer sessions than there are free slots. */
+/* Enforces a fair share: a principal may open a session only while it has fewer sessions than the cluster's session
+ * table has free slots. */
 static lapse_result check_session_share(struct apply *apply, uint32_t point)
 {
     const struct store *store = apply->store;
     const struct points *points = &store->points;
     string_id principal = points_at(points, point)->principal;
     uint32_t own = 0, n_free = LIMIT_SESSIONS - store->sessions.n;
-    if (store->sessions.n < n_free) /* No principal can have reached its share, so counting is unnecessary. */
+    /* More than half of the session table is free, so no principal can have reached its share. */
+    if (store->sessions.n < n_free)
         return lapse_ok();
     uint32_t first, n = points_of_principal(points, principal, &first);
     for (uint32_t i = first; i < first + n; i++)
@@ -361,8 +365,8 @@ static lapse_result check_session_capacity(struct apply *apply, uint32_t point)
     return check_session_share(apply, point);
 }
 
-/* Returns the time at which a session ended. A disconnected point reports it late. The reported time is clamped between
- * the session's start and the current time. */
+/* Returns the time at which a session ended. A disconnected point reports the end late. The reported time is clamped
+ * between the session's start and the current time. */
 static int64_t session_ended_ms(const struct apply *apply, int64_t started_ms)
 {
     const struct command *command = apply->command;
@@ -404,7 +408,8 @@ static void emit_stored_session(struct apply *apply, enum store_event_type type,
     emit_session(apply, type, session);
 }
 
-/* A session belongs to the enforcement point's ID, because it can outlive an instance. */
+/* Returns true if the session belongs to this enforcement point. It compares the points' IDs, because a session can
+ * outlive the instance that reported it. */
 static bool is_own_session(const struct store *store, uint32_t item, uint32_t point)
 {
     return points_at(&store->points, session_at(&store->sessions, item)->point)->id ==
@@ -527,8 +532,8 @@ lapse_result apply_session_end(struct apply *apply)
 
 /* TERMINATE_SESSION */
 
-/* Changes no state: the session stays open until its point reports the end. If the point misses the event, the caller's
- * node sends the request again. */
+/* Emits only an event, because the session stays open until its point reports the end. If the point misses the event,
+ * the caller's node sends the request again. */
 lapse_result apply_end_session(struct apply *apply)
 {
     const struct store *store = apply->store;

@@ -10,11 +10,11 @@ void points_fence(struct apply *apply, struct slice id);
 /* Registers an instance of an enforcement point, and fences earlier instances with the same ID. */
 lapse_result apply_register(struct apply *apply) LAPSE_MUST_USE;
 /* After a restore: registers one instance of `principal` that represents all points that registered after the backup,
- * and opens the exposure for their work. */
+ * and opens an exposure for the sessions that those points may still have. */
 void points_register_unknown(struct apply *apply, struct slice principal);
 /* Records receipts of enforcement points in their barriers. */
 lapse_result apply_receipts(struct apply *apply) LAPSE_MUST_USE;
-/* Removes an instance, and releases the barriers that wait for it. */
+/* Removes an instance of an enforcement point. Open barriers then no longer wait for its confirmation. */
 lapse_result apply_end_point(struct apply *apply) LAPSE_MUST_USE;
 /* Records a session that an enforcement point has opened. */
 lapse_result apply_session_begin(struct apply *apply) LAPSE_MUST_USE;

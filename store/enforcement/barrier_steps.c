@@ -1,8 +1,8 @@
 /* Opens barriers, records their receipts, completes them and removes them.
  *
- * Every revocation opens a barrier. Without enforcement points, that costs one small item. With points, it costs a
- * search for those in scope, and one block for their future receipts. Receipts are emitted in events of 256, so that
- * the last receipt does not cause a large amount of work. */
+ * Every revocation opens a barrier. Without enforcement points, a barrier costs one small record. With points, it also
+ * costs a search for the points in scope, and one allocation for their future receipts. Each event carries up to 256
+ * receipts, so that the last receipt does not cause a large amount of work. */
 #include "store/enforcement/barrier_steps.h"
 
 #include <stdlib.h>
@@ -23,7 +23,7 @@ static struct store_digest digest_of_barrier(const struct store *store, uint32_t
     return barrier_digest(place, track, store->strings.chunks);
 }
 
-/* Returns the number of entries that the track counts for in LIMIT_RECEIPTS. */
+/* Returns how much a barrier's list of receipts (its track) counts towards LIMIT_RECEIPTS; at least 1. */
 static uint32_t track_weight(const struct track_item *track)
 {
     return track->block == NULL || track->block->n == 0 ? 1 : track->block->n;
@@ -130,7 +130,7 @@ static bool collect_point(void *arg, uint32_t item)
     return true;
 }
 
-/* Creates the entries for the first `n` matched points. */
+/* Creates the barrier's empty receipt entries for the first `n` points in `barriers->matched`. */
 static void fill_track(struct store *store, uint32_t track, uint32_t n)
 {
     struct barriers *barriers = &store->barriers;
@@ -148,15 +148,16 @@ static void fill_track(struct store *store, uint32_t track, uint32_t n)
     }
 }
 
-/* Frees capacity for `n` more entries by removing the oldest completed barriers. Returns false if open barriers would
- * exceed their limit. */
+/* Frees capacity for `n` more receipt entries by removing the oldest completed barriers. Returns false if open barriers
+ * would exceed their limit. */
 static bool free_capacity(struct store *store, uint32_t n)
 {
     struct barriers *barriers = &store->barriers;
     if (barriers->n_open_entries + n >
         (barriers->open.n < LIMIT_BARRIERS_OPEN_FEW ? LIMIT_RECEIPTS_OPEN : LIMIT_RECEIPTS))
         return false;
-    /* Many large barriers may complete at once. Remove them gradually, because their callers have yet to read them. */
+    /* Many large barriers may complete at once. Remove them gradually, because their callers may not have read the
+     * results yet. */
     for (const uint32_t before = barriers->n_entries;
          barriers->n_entries - barriers->n_open_entries > LIMIT_RECEIPTS && before - barriers->n_entries < 2 * n;)
         drop_oldest(store, &barriers->kept);
@@ -166,7 +167,8 @@ static bool free_capacity(struct store *store, uint32_t n)
 static void add_plain(struct store *store, uint32_t item)
 {
     struct barriers *barriers = &store->barriers;
-    /* The limit is that of ended grants, because each of these barriers has at least one. */
+    /* Barriers without enforcement points share the limit of ended grants, because each belongs to at least one ended
+     * grant. */
     while (barriers->plain.n >= store->ended_max)
         drop_oldest(store, &barriers->plain);
     barriers_append(barriers, &barriers->plain, item);
@@ -214,7 +216,7 @@ static bool count_exposure(void *arg, const struct exposure *exposure, struct sl
     return true;
 }
 
-/* Decides whether the command of a complete barrier has succeeded (E7). */
+/* Decides whether the revocation or lock of a completed barrier has succeeded, based on the open exposures (E7). */
 static struct verdict decide_outcome(const struct store *store, uint32_t item, struct wire_writer *summaries)
 {
     struct verdict verdict = {barrier_at(&store->barriers, item)->check_only ? OUTCOME_NOT_ENDED : OUTCOME_ENFORCED, 0,
@@ -311,8 +313,9 @@ static void complete_barrier(struct apply *apply, uint32_t item)
                                              .exposures = buf_slice(&store->receipts)});
 }
 
-/* Called when a barrier was opened or has received a receipt, and is out of the digest. Emits the receipts that are
- * due, completes the barrier if it waits for no point, and adds it to the digest again. */
+/* Called when a barrier was opened or has received a receipt, while its hash is subtracted from the store's digest.
+ * Emits the receipts that are due, completes the barrier if it waits for no point, and adds its hash to the digest
+ * again. */
 static void update_barrier(struct apply *apply, uint32_t item)
 {
     struct store *store = apply->store;
@@ -332,7 +335,7 @@ static void update_barrier(struct apply *apply, uint32_t item)
         qsort(place->unemitted, n, sizeof place->unemitted[0], compare_receipt_entries);
         for (uint32_t i = 0; i < n; i++)
             place->block->entries[place->unemitted[i]].emitted =
-                true; /* The block was just written, so no view reads it. */
+                true; /* The block was just written, so no snapshot in progress shares it. */
         for (uint32_t i = 0; i < n; i += LIMIT_RECEIPTS_PER_COMMAND)
             emit_receipts(apply, &barrier, place->block, place->unemitted + i,
                           n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
@@ -357,8 +360,8 @@ void barrier_announce(struct apply *apply, uint64_t id, struct slice scope)
     apply->barrier.counted = true;
 }
 
-/* Clears the announcement, and returns the number of points that were matched for the barrier. The events that follow
- * concern the barrier itself. */
+/* Clears the state that barrier_announce() has set, and returns the number of points in the barrier's scope. Later
+ * events of the command no longer carry the barrier's ID as `barrier_id`. */
 static uint32_t consume_announcement(struct apply *apply, uint64_t id)
 {
     uint32_t n = apply->barrier.points;
@@ -396,8 +399,8 @@ static void open_unfinished(struct apply *apply, struct grant_id grant, struct s
     uint32_t track = slabs_acquire(&store->barriers.tracks);
     ((struct track_item *)slabs_edit(&store->barriers.tracks, track))->selector =
         strings_intern(&store->strings, selector);
-    /* Few bulk revocations are in progress at a time, so their barriers may exceed the limit. A completed barrier is
-     * removed instead. */
+    /* Few bulk revocations are in progress at a time, so their barriers may exceed the limit on receipt entries. If
+     * there is no capacity, the oldest completed barrier is removed. */
     if (!free_capacity(store, 1) && store->barriers.n_entries >= LIMIT_RECEIPTS && store->barriers.kept.n > 0)
         drop_oldest(store, &store->barriers.kept);
     add_open(store, item, track);
@@ -413,8 +416,8 @@ static struct slice encode_selector(struct store *store, const struct selector *
     return buf_slice(&store->receipts);
 }
 
-/* The names of one person and the strings of a filter, each with a tag and a length, must leave space for the
- * numbers. */
+/* An encoded selector must fit in one interned string. It holds the names of one person and the strings of a filter,
+ * each with a tag and a length, and a few numbers. */
 _Static_assert((1 + LIMIT_ACCOUNTS_PER_PERSON + 6) * (LIMIT_PRINCIPAL + 3) + LIMIT_RESOURCE + LIMIT_TICKET +
                        LIMIT_POLICY + LIMIT_LABEL_KEY + LIMIT_LABEL_VALUE + 256 <=
                    STRING_BYTES_MAX,
@@ -426,7 +429,8 @@ void barrier_begin(struct apply *apply, struct slice scope, const struct selecto
     struct selector stored = *selector;
     selector_record_names(store, &stored);
     struct slice encoded = encode_selector(store, &stored);
-    if (encoded.len > STRING_BYTES_MAX) { /* Without the second person, the selector covers more access. */
+    /* The selector is too large. Dropping the responsible person is safe, because it then covers more access. */
+    if (encoded.len > STRING_BYTES_MAX) {
         stored.filter.responsible = (struct slice){0};
         stored.responsible_names.n = 0;
         encoded = encode_selector(store, &stored);
@@ -474,7 +478,7 @@ void barrier_open_scope(struct apply *apply, struct slice scope, const struct se
 
 /* Receipts */
 
-/* Returns the block for writing. It is copied first if a view reads it. */
+/* Returns the barrier's block of receipts for writing. The block is copied first if a snapshot in progress reads it. */
 static struct receipt_block *edit_block(struct barriers *barriers, uint32_t track)
 {
     struct receipt_block *block = track_at(barriers, track)->block;
@@ -497,8 +501,8 @@ static const struct receipt_entry *find_waiting_entry(const struct store *store,
     return entry != NULL && entry->level == 0 ? entry : NULL;
 }
 
-/* Annotates a receipt with the instance's exposures that match the barrier. The annotation is informational and does
- * not affect the outcome. */
+/* Adds the reason from the instance's exposures that affect the barrier to a receipt. This information does not affect
+ * the barrier's outcome. */
 static void annotate_receipt(const struct store *store, uint32_t item, uint32_t point, struct receipt *receipt)
 {
     const struct point_item *instance = points_at(&store->points, point);
@@ -519,7 +523,8 @@ static void annotate_receipt(const struct store *store, uint32_t item, uint32_t 
     }
 }
 
-/* Returns true if a check-only point may have admitted the barrier's access. Many points have the same scope. */
+/* Returns true if a point that only checks access, and terminates no sessions, may have admitted the access that the
+ * barrier ends. The last result is cached, because many points have the same scope. */
 static bool was_checked(struct apply *apply, uint32_t item, string_id scope)
 {
     const struct store *store = apply->store;
@@ -626,7 +631,8 @@ static void read_with_outcome(const struct store *store, uint32_t item, struct b
         return;
     const struct verdict verdict = decide_outcome(store, item, NULL);
     barrier->exposures = verdict.exposures;
-    /* Without the grant, the store can no longer find all of its extensions, so it cannot conclude success. */
+    /* Once the revoked grant has been removed, the store cannot find all of its extensions. While any exposure exists,
+     * the store therefore cannot change the outcome to a success. */
     if (verdict.exposures > 0 || grant_id_is_zero(barrier->grant) || slot_find(store, barrier->grant) != 0 ||
         exposure_at(store, 0) == NULL)
         barrier->outcome = verdict.outcome;
@@ -655,8 +661,8 @@ static bool is_at_or_below(const struct store *store, uint32_t slot, struct gran
     return slot != 0;
 }
 
-/* A barrier's ID is the revision of its command's last event. It is the revision of the grant's final event, plus at
- * most the number of grants that ended with it. */
+/* A barrier's ID is the revision of its command's last event. The ID is therefore the revision of the grant's final
+ * event, plus at most the number of grants that ended with it. */
 bool store_barrier_of(const struct store *store, struct grant_id grant, struct barrier *barrier)
 {
     struct task task;
@@ -687,7 +693,7 @@ bool store_barrier_waits_for(const struct store *store, uint64_t id, struct rand
            find_waiting_entry(store, item, u48_get(points_at(&store->points, point)->revision)) != NULL;
 }
 
-/* NULL: there is no such barrier, or no point is in its scope. */
+/* Returns the barrier's block of receipts, or NULL if there is no such barrier or no point is in its scope. */
 static const struct receipt_block *block_of(const struct store *store, uint32_t item)
 {
     uint32_t track = item == 0 ? 0 : barrier_at(&store->barriers, item)->track;

@@ -7,21 +7,24 @@
 
 /* Removes at most `max` barriers whose retention period is over. */
 void barriers_evict(struct store *store, uint32_t max, int64_t now_ms);
-/* Sets the barrier's ID and counts the enforcement points that must confirm. Call it before the first event of the
- * revocation. All events contain both values until the barrier is opened or finished. */
+/* Prepares ("announces") a barrier: sets its ID and counts the enforcement points that must confirm. Call this function
+ * before the first event of the revocation. All events contain the ID and the count until the barrier is opened or
+ * finished. */
 void barrier_announce(struct apply *apply, uint64_t id, struct slice scope);
-/* Opens the announced barrier for the grant in `slot`. The command's last `grants` events must be the final events
- * of that grant and its descendants. */
+/* Opens the barrier that barrier_announce() has prepared for the grant in `slot`. The command's last `grants` events
+ * must be the final events of that grant and its descendants. */
 void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants);
-/* Opens the barrier of a bulk revocation, with the current revision as its ID. It accepts no receipts until
+/* Opens the barrier of a bulk revocation, with the current revision as its ID. The barrier accepts no receipts until
  * barrier_finish(). `scope` must not be empty. */
 void barrier_begin(struct apply *apply, struct slice scope, const struct selector *selector);
-/* Replaces barrier_open() if the same command ends further grants. The command must then call barrier_finish(). */
+/* Call this function instead of barrier_open() if the same command ends further grants. The command must then call
+ * barrier_finish(). */
 void barrier_begin_grant(struct apply *apply, uint32_t slot, struct slice scope);
 /* Makes the barrier wait for receipts for the current revision. Call barrier_announce() first. A barrier without
  * enforcement points completes immediately. */
 void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants);
-/* Opens the announced barrier of a lock, after the lock's event. `scope` must not be empty. */
+/* Opens the barrier that barrier_announce() has prepared for a lock, after the lock's event. `scope` must not be
+ * empty. */
 void barrier_open_scope(struct apply *apply, struct slice scope, const struct selector *selector);
 /* Records a receipt ENFORCED or FAILED, if the barrier waits for it. ENFORCED counts as RECEIVED for an enforcement
  * point that terminates no sessions. */

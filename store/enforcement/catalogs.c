@@ -1,9 +1,9 @@
 /* Catalogs: the resources that each enforcement point reports to serve. No decision of the store depends on a catalog,
- * so changes emit no event. store/operations/offers.c reads them.
+ * so changes emit no event. store/operations/offers.c reads the catalogs.
  *
  *   SET_CATALOG --> stored under the point's ID, across restarts --ID is released or reassigned--> removed
  *
- * point_owners.c releases and reassigns IDs. */
+ * point_owners.c releases and reassigns the IDs of enforcement points. */
 #include "store/enforcement/catalogs.h"
 
 #include "proto/grant/catalog.h"
@@ -61,7 +61,7 @@ lapse_result catalogs_apply(struct apply *apply)
                               "operator to extend the role",
                               SHOWN(catalog.entries[i].resource));
     const struct object *was = object_find(&store->objects, OBJECT_CATALOG, catalog.point), *former = NULL;
-    /* The usual case after a restart; it needs no log entry. */
+    /* An unchanged catalog, which is usual after a point restarts, needs no log entry. */
     if (was != NULL && slice_equal(was->value, command->set_catalog.catalog)) {
         apply->outcome->repeated = true;
         apply->outcome->revision = store->revision;

@@ -8,7 +8,8 @@
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/point_lookup.h"
 
-/* A registered instance. The slices are valid until it ends. */
+/* The registered instance of an enforcement point that a report is about. The slices are valid until the instance is
+ * removed. */
 struct reporter {
     struct point point;
     struct random_id process;
@@ -50,7 +51,7 @@ static bool is_same_process(const struct reporter *reporter, const struct exposu
     return !random_id_is_zero(&reporter->process) && random_id_equal(&exposure->process, &reporter->process);
 }
 
-/* Finds the instance's exposure of a kind of which it has at most one. */
+/* Finds the instance's exposure of the given kind. The kind must be one that occurs at most once per instance. */
 static bool find_own(const struct store *store, const struct reporter *reporter, enum exposure_kind kind, uint32_t *i)
 {
     const struct exposure_range range = own_range(store, reporter);
@@ -60,8 +61,8 @@ static bool find_own(const struct store *store, const struct reporter *reporter,
     return false;
 }
 
-/* Returns the time by which work that the point starts within `delay_ms` has finished, or 0 if its work has no
- * limit. */
+/* Returns the time by which work that the point starts within `delay_ms` has finished, or 0 if the point has no
+ * `max_work_ms`. */
 static int64_t attest_time(const struct apply *apply, const struct reporter *reporter, int64_t delay_ms)
 {
     const uint32_t max_work_ms = reporter->point.max_work_ms;
@@ -70,8 +71,9 @@ static int64_t attest_time(const struct apply *apply, const struct reporter *rep
 
 /* --- Reported sessions (E1, E5) --- */
 
-/* Lists the session's grants. Returns false if the exposure must be widened. A grant outside the point's scope is
- * ignored, so that a point cannot obstruct commands about resources that it does not guard. */
+/* Lists the session's grants. Returns false if the grants cannot be listed, so that the exposure must cover the point's
+ * whole scope. A grant outside the point's scope is ignored, so that a point cannot obstruct commands about resources
+ * that it does not guard. */
 static bool list_session_grants(const struct store *store, struct slice scope, struct slice reported,
                                 struct buf *grants)
 {
@@ -137,7 +139,8 @@ static void record_session(struct apply *apply, const struct reporter *reporter,
     buf_free(&grants);
 }
 
-/* An attestation covers the set that the point had then. A newer set may hold further sessions. */
+/* Records that the point has more unverified sessions than its report can list. An operator's attestation covers only
+ * the sessions that the point had at that time, so a newer report opens the exposure again. */
 static void record_truncation(struct apply *apply, const struct reporter *reporter, bool is_newer)
 {
     struct exposure exposure = new_exposure(apply, reporter, EXPOSURE_TRUNCATED,
@@ -159,7 +162,8 @@ static bool reports_session(const struct exposure_report *report, const struct r
     return false;
 }
 
-/* Returns why the report resolves an exposure of the point without a scan, or NULL if it does not. */
+/* Returns the reason why the point's report resolves this exposure, even without a scan for leftover sessions. Returns
+ * NULL if the report does not resolve it. */
 static const char *find_evidence(const struct reporter *reporter, const struct exposure_report *report,
                                  const struct exposure *exposure)
 {
@@ -186,8 +190,8 @@ static bool has_location(struct slice locations, struct slice pattern, struct sl
     return false;
 }
 
-/* Collects the patterns and locations of the exposure that a scan of `scanned` leaves unverified. Returns false if that
- * is all of them. */
+/* Collects the patterns and locations of the exposure that a scan of `scanned` leaves unverified. Returns false if the
+ * scan verifies none of the exposure's locations. */
 static bool subtract_locations(const struct exposure *exposure, struct slice scanned, struct buf *scope,
                                struct buf *locations)
 {
@@ -248,7 +252,8 @@ lapse_result exposures_validate_report(const struct command *command, struct lap
     return exposure_report_decode(command->report_exposures.report, &report, error);
 }
 
-/* The loops run backwards, because resolving an exposure moves the later ones. */
+/* Resolves the exposures for which the report has evidence. The loops run backwards, because resolving an exposure
+ * shifts the later ones in the table. */
 static void resolve_by_report(struct apply *apply, const struct reporter *reporter,
                               const struct exposure_report *report)
 {
@@ -297,7 +302,8 @@ lapse_result exposures_apply_report(struct apply *apply)
     ((struct point_item *)slabs_edit(&store->points.items, item))->report_version = report.version;
     digest_add(&store->sum, point_digest(points_at(&store->points, item), store->strings.chunks));
 
-    /* Opens before it resolves, so that no revision lacks both an exposure and its successor. */
+    /* Open new exposures before resolving old ones, so that unverified access is covered by an exposure at every
+     * revision. */
     struct unverified_session session;
     for (struct slice rest = report.sessions; unverified_session_next(&rest, &session);)
         record_session(apply, &reporter, &session);
@@ -333,7 +339,7 @@ void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revisi
         exposure_open(apply, &exposure);
         return;
     }
-    /* The event of the replacement makes the point send another report. */
+    /* Replace the exposure instead of updating it, because the resulting event makes the point send another report. */
     exposure.since_ms = old->since_ms;
     exposure.first_revision = old->first_revision < revision ? old->first_revision : revision;
     exposure.revision = old->revision > revision ? old->revision : revision;
@@ -369,8 +375,8 @@ bool exposure_may_have_lost_grants(const struct store *store, const struct expos
 {
     if (exposure->kind != EXPOSURE_ABSENT || !exposure->widened)
         return false;
-    /* The instance's last confirmation preceded its end. Half of the retention is a generous bound for that
-     * interval. */
+    /* Grants that ended after the instance's last confirmation are needed. Half of the retention period of ended grants
+     * is a generous bound on the time from that confirmation to the instance's removal. */
     const int64_t needed_from_ms = exposure->since_ms - store->retention_ms / 2;
     const uint32_t oldest = timers_oldest_ended(store);
     return exposure->grants_dropped || store->time_ms - store->retention_ms >= needed_from_ms ||
@@ -384,7 +390,8 @@ static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t 
     const struct point_item *item = points_at(&store->points, point);
     struct epoch_start start;
     if (store_epoch_start(store, &start) && u48_get(item->revision) <= start.revision)
-        return true; /* the grant may have been issued after the backup */
+        /* The instance registered before a restore, so it may have used a grant issued after the backup. */
+        return true;
     const uint32_t oldest = timers_oldest_ended(store);
     if (may_have_trimmed(store) && (oldest == 0 || u48_get(store_record(store, oldest)->revision) > confirmed))
         return true;
@@ -404,7 +411,8 @@ static const char *describe_end(enum point_end end)
     return "the point stopped without verifying that all of its sessions were terminated";
 }
 
-/* From the current revision on, a scan or the same process can resolve the exposure. */
+/* Marks the exposure as that of a removed instance. From `revision` on, a scan for leftover sessions, or a report from
+ * the same process, can resolve it. */
 static void await_evidence(const struct apply *apply, const struct reporter *reporter, uint64_t revision,
                            struct exposure *exposure)
 {
@@ -419,7 +427,8 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
     struct store *store = apply->store;
     const struct reporter reporter = read_reporter(store, point);
     const uint64_t revision = store->revision;
-    /* The claim that nothing is open is not evidence if the point or its principal is locked, or has lost its role. */
+    /* A departing point's claim that it has no open sessions is not trusted if the point or its principal is locked, or
+     * has lost its role. */
     if (end == POINT_END_LEFT && (locks_of_point(store, reporter.point.id, apply->now_ms) != NULL ||
                                   (store_roles_of(store, reporter.point.principal) & ROLE_ENFORCER) == 0))
         end = POINT_END_FENCED;

@@ -11,11 +11,11 @@ lapse_result exposures_apply_report(struct apply *apply) LAPSE_MUST_USE;
 /* Records that the registered instance `point` has confirmed `revision`, or has failed to confirm it within its
  * lease. */
 void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revision, bool is_confirmed);
-/* Returns true if the exposure is ABSENT and widened, and the store may no longer have every grant that its instance
- * used. A widened exposure does not keep its grants in the store. */
+/* Returns true if the exposure is an EXPOSURE_ABSENT that lists no grants (`widened`), and the store may no longer have
+ * every grant that its instance used. Only the grants that an exposure lists are protected from removal. */
 bool exposure_may_have_lost_grants(const struct store *store, const struct exposure *exposure);
-/* Applies E3. Call it right after the event POINT_ENDED. `confirmed`: the last revision that the instance confirmed, or
- * 0 if that is unknown. */
+/* Opens an exposure if the work of a removed instance may continue (E3). Call this function right after the event
+ * POINT_ENDED. `confirmed` is the last revision that the instance confirmed, or 0 if that is unknown. */
 void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end, uint64_t confirmed);
 
 #endif

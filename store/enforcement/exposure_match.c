@@ -1,5 +1,5 @@
-/* Compares selectors with exposures (E7). These functions only read the store. The table of selectors is in
- * docs/design/exposures.md. */
+/* Determines whether an exposure affects the access that a revocation or lock ends, as described by its selector (E7).
+ * These functions only read the store. The table of selectors is in docs/design/exposures.md. */
 #include "store/enforcement/exposure_match.h"
 
 #include "proto/command/filter.h"
@@ -13,7 +13,7 @@
 
 /* --- Preparing a selection --- */
 
-/* All grants that extend one another have the same beginning. Returns 0 if the access has not begun. */
+/* Returns the time at which the first grant in a series of extensions became active, or 0 if none has. */
 static int64_t access_started_ms(const struct grant *grant)
 {
     return grant->access_started_ms != 0 ? grant->access_started_ms : grant->activated_ms;
@@ -55,7 +55,7 @@ void selection_of_barrier(const struct store *store, uint32_t item, struct selec
         .id = u48_get(barrier->id),
         .revision = track == NULL ? u48_get(barrier->id) : u48_get(track->revision),
     };
-    if (selection->revision == 0) /* a bulk revocation is in progress */
+    if (selection->revision == 0) /* A barrier has no revision while its bulk revocation is in progress. */
         selection->revision = store->revision;
     if (track != NULL && track->selector != 0)
         CHECK(selector_read(store_string(store, track->selector), &selection->selector));
@@ -64,7 +64,7 @@ void selection_of_barrier(const struct store *store, uint32_t item, struct selec
 
 /* --- Grants --- */
 
-/* Returns the names of the filter's person, or else of its responsible person. */
+/* Returns all names of `filter.person` or, if the filter has no such person, of `filter.responsible`. */
 static const struct person_names *selected_names(const struct selector *selector)
 {
     return selector->filter.person.len > 0 ? &selector->person_names : &selector->responsible_names;
@@ -77,7 +77,7 @@ static bool has_name(const struct selection *selection, struct slice name)
     return person_has_name(selected_names(&selection->selector), name);
 }
 
-/* Returns true if the command ends everything of the person, as an offboarding does. */
+/* Returns true if the command ends all of the person's access, as an offboarding does. */
 static bool selects_person(const struct selector *selector)
 {
     return selector->kind == SELECT_LEAVERS || (selector->kind == SELECT_FILTER && selector->filter.person.len > 0 &&
@@ -91,7 +91,8 @@ static bool was_revoked_by_command(const struct selection *selection, const stru
 }
 
 /* Returns true if the policy that the command applied may have disallowed the grant. The command has revoked each such
- * grant that was live. An earlier grant can be judged only until the policy changes again. */
+ * grant that was live. A grant that had already ended can be evaluated against that policy only until the policy
+ * changes again. */
 static bool was_disallowed(const struct selection *selection, const struct grant *grant, uint32_t slot)
 {
     if (was_revoked_by_command(selection, grant))
@@ -117,7 +118,7 @@ static bool is_selected_by_filter(const struct selection *selection, const struc
     if (filter.responsible.len > 0 && !person_has_name(&selection->selector.responsible_names, grant->responsible))
         return false;
     filter.person = filter.responsible = (struct slice){0};
-    filter.states = 0; /* an expired grant may still have a session */
+    filter.states = 0; /* Ignore the state, because an expired grant may still have a session. */
     return store_filter_matches(&filter, grant) &&
            (!selection->selector.disallowed || was_disallowed(selection, grant, slot));
 }
@@ -129,7 +130,8 @@ static bool is_same_access(const struct selection *selection, const struct grant
         return true;
     if (selection->slot == 0 || access_started_ms(grant) != selection->started_ms)
         return false;
-    /* A grant in the middle of the series may have been dropped, so the links cannot be followed. */
+    /* Compare the subject and resource instead of following the chain of extensions, because a grant in the middle of
+     * the chain may have been removed. */
     const struct record *own = store_record(store, selection->slot), *other = store_record(store, slot);
     struct grant terms;
     slot_read_shared(store, selection->slot, &terms);
@@ -159,7 +161,8 @@ static bool selects_grant(const struct selection *selection, const struct grant 
     return false;
 }
 
-/* Returns true if the selector names the grant or a later extension, under which its sessions would have continued. */
+/* Returns true if the selector names the grant or a later extension, under which the grant's sessions would have
+ * continued. */
 static bool selects_series(const struct selection *selection, uint32_t slot)
 {
     struct grant grant;
@@ -171,8 +174,8 @@ static bool selects_series(const struct selection *selection, uint32_t slot)
     return slot != 0;
 }
 
-/* Returns true if the command covers the whole task, because it selects the task's person, its root or an
- * ancestor of its root. */
+/* Returns true if the command covers the whole task, because it selects the task's person, the grant that started the
+ * task, or an ancestor of that grant. */
 static bool selects_task(const struct selection *selection, struct grant_id id)
 {
     const struct selector *selector = &selection->selector;
@@ -188,7 +191,7 @@ static bool selects_task(const struct selection *selection, struct grant_id id)
     if (task.state == TASK_ACTIVE)
         return false;
     uint32_t slot = slot_find(selection->store, id);
-    if (slot == 0) /* the first root was dropped, but the command may have revoked an extension of it */
+    if (slot == 0) /* The task's first grant was removed, but the command may have revoked an extension of it. */
         return task.barrier_id > selection->id && task.barrier_id <= selection->revision;
     while (slot != 0 && !selects_series(selection, slot))
         slot = parent_index_parent(selection->store, slot);
@@ -251,7 +254,8 @@ static bool matches_unknown_grant(const struct selection *selection, const struc
         return false;
     if (selection->slot == 0)
         return true;
-    /* A descendant of the grant or of one of its extensions, or a task's helper, may have another subject. */
+    /* A descendant of the grant or of one of its extensions, or another grant of the same task, may have a different
+     * subject. */
     struct grant grant;
     slot_read(store, selection->slot, &grant);
     return slice_equal(session->subject, grant.subject) || parent_index_has_children(store, selection->slot) ||
@@ -302,7 +306,8 @@ static bool skip_unchecked(void *arg, uint32_t slot)
     return !search->is_found;
 }
 
-/* Searches the grants of one subject. Returns true if it has found one, or there are too many. */
+/* Searches the grants of one subject. Returns true if it finds a selected grant that the point may have admitted, or if
+ * the subject has too many grants to search. */
 static bool search_subject(struct check_search *search, struct slice name)
 {
     const struct store *store = search->selection->store;
@@ -322,15 +327,15 @@ bool selection_was_checked(const struct selection *selection, struct slice scope
     if (selection->started_ms == INT64_MAX)
         return false;
     if (selector->kind == SELECT_GRANT && selection->revision == selection->id)
-        return true; /* the barrier's scope is the grant's resource */
+        return true; /* The barrier's scope is exactly the grant's resource, so no search is needed. */
     struct check_search search = {selection, scope, false};
-    /* Either scope holds all candidates. */
+    /* Search the narrower of the two scopes, because every candidate grant overlaps both. */
     const struct slice narrower = scope_covers(selection->scope, scope) ? scope : selection->scope;
     if (index_visit_scope(store, narrower, LIMIT_EXPOSURE_SCAN, skip_unchecked, &search) || search.is_found)
         return search.is_found;
 
-    /* The scope has too many grants. The subject index can still rule out a person who has requested no grants for
-     * other subjects. */
+    /* The scope has too many grants to search. The subject index can still rule out a person who has requested no
+     * grants for other subjects. */
     const struct person_names *person = selected_names(selector);
     struct barrier barrier;
     barrier_read(&store->barriers, barriers_find(&store->barriers, selection->id), store->strings.chunks, &barrier);

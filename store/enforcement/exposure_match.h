@@ -4,17 +4,18 @@
 
 #include "store/state/internal.h"
 
-/* A selector, prepared for comparisons. It is valid until grants, tasks or accounts change. */
+/* A description of the access that a command ends (a selector), prepared for comparison with exposures. The struct is
+ * valid until grants, tasks or accounts change. */
 struct selection {
     const struct store *store;
     struct selector selector;
-    struct slice scope;    /* covers all resources of the selected access */
-    uint64_t id, revision; /* of the barrier; UINT64_MAX for an operator's selector */
+    struct slice scope;    /* A pattern that covers all resources of the selected access. */
+    uint64_t id, revision; /* The barrier's ID and revision; UINT64_MAX if an operator supplied the selector. */
     /* SELECT_GRANT: the grant's slot, or 0 if the store has dropped it. */
     uint32_t slot;
-    /* When the selected access began. INT64_MAX: it never did. 0: that is unknown. */
+    /* When the selected access began; INT64_MAX if it never began, and 0 if the time is unknown. */
     int64_t started_ms;
-    bool is_unlisted; /* no exposure lists a selected grant */
+    bool is_unlisted; /* True if no exposure lists a selected grant. */
 };
 
 /* Records the current names of the filter's people, so that a later change of accounts does not change the selector. */
@@ -25,9 +26,10 @@ void selection_prepare(struct selection *selection);
 void selection_of_barrier(const struct store *store, uint32_t item, struct selection *selection);
 /* Returns true if the selection covers the grant in `slot`, in whatever state it is. */
 bool selection_covers(const struct selection *selection, uint32_t slot);
-/* E7: returns true if the exposure keeps the selected command from succeeding. */
+/* Returns true if the exposure prevents the revocation or lock that `selection` describes from succeeding (E7). */
 bool exposure_matches(const struct selection *selection, const struct exposure *exposure);
-/* Returns true if a check-only point with this scope may have admitted selected access within LIMIT_CHECK_ONLY_MS. */
+/* Returns true if a point that has this scope and only checks access may have admitted the selected access within the
+ * last LIMIT_CHECK_ONLY_MS. */
 bool selection_was_checked(const struct selection *selection, struct slice scope);
 
 #endif

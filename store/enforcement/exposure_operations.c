@@ -22,7 +22,8 @@ static void selection_of_operator(const struct store *store, const struct exposu
         selection->selector.kind = SELECT_RESOURCE_LOCK;
         selection->scope = selector->resource;
     } else if (!grant_id_is_zero(selector->grant)) {
-        /* As in REVOKE, the ID of a task or of one of its roots selects the task. */
+        /* As in REVOKE, the ID of a task or of the grant that started it (or an extension of that grant) selects the
+         * task. */
         const uint32_t slot = slot_find(store, selector->grant);
         if (slot != 0)
             slot_read_shared(store, slot, &terms);
@@ -35,7 +36,8 @@ static void selection_of_operator(const struct store *store, const struct exposu
             if (slot != 0)
                 selection->scope = store_string(store, store_record(store, slot)->resource);
             if (store_barrier_of(store, selector->grant, &barrier) && barrier.revision > barrier.id)
-                selection->scope = barrier.scope; /* the revocation also ended tasks */
+                /* Use the barrier's scope, because the revocation also ended tasks. */
+                selection->scope = barrier.scope;
         }
     }
     selection_prepare(selection);
@@ -52,7 +54,7 @@ lapse_result exposures_validate_attestation(const struct command *command, struc
     return exposure_selector_decode(command->resolve_exposure.selector, &selector, error);
 }
 
-/* Returns true if the selector leaves nothing of the exposure unselected, whatever grants the exposure lists. */
+/* Returns true if the selector covers the whole exposure, regardless of which grants the exposure lists. */
 static bool selects_whole(const struct exposure_selector *selector, const struct exposure *exposure)
 {
     const struct unverified_session *session = &exposure->session;
@@ -91,8 +93,8 @@ static void attest_whole(struct apply *apply, uint32_t i)
         exposure_remove(apply->store, i);
         return;
     }
-    /* The record keeps the point's next report from opening the exposure again. It is also needed if the instance ends
-     * with a truncated report. */
+    /* Keep the exposure, marked as attested, so that the point's next report does not open it again. The entry is also
+     * needed if the instance ends with a truncated report. */
     exposure.resolution = RESOLUTION_ATTESTED;
     exposure.grants = (struct slice){0};
     exposure_update(apply->store, &exposure);

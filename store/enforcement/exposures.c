@@ -89,7 +89,7 @@ void exposure_insert(struct apply *apply, struct exposure exposure)
 {
     char name[LIMIT_OBJECT_NAME];
     const bool is_open = exposure_is_open(&exposure);
-    /* A record without an event takes the revision of the POINT_ENDED before it. */
+    /* An exposure that is stored without an event uses the revision of the preceding POINT_ENDED event as its ID. */
     exposure.id = apply->store->revision + is_open;
     if (exposure.widened)
         exposure.grants = (struct slice){0};
@@ -124,7 +124,8 @@ void exposure_resolve(struct apply *apply, uint32_t i, enum resolution resolutio
     exposure_remove(apply->store, i);
 }
 
-/* The successor has the same principal and point and a higher ID, so it does not move position `i`. */
+/* The new exposure has the same principal and point as the old one and a higher ID, so inserting it does not shift the
+ * old exposure from position `i`. */
 void exposure_replace(struct apply *apply, uint32_t i, const struct exposure *successor, const char *reason)
 {
     exposure_insert(apply, *successor);
@@ -133,8 +134,8 @@ void exposure_replace(struct apply *apply, uint32_t i, const struct exposure *su
 
 /* --- Limits (E6) --- */
 
-/* Appends the patterns of `scope` to `list`. Replaces each with the widest pattern that `principal` may guard, unless
- * `principal` is empty. */
+/* Appends the patterns of `scope` to `list`. Replaces each pattern with the widest pattern that `principal` may guard,
+ * unless `principal` is empty. */
 static void append_patterns(const struct store *store, struct slice principal, struct slice scope, struct buf *list)
 {
     for (struct slice pattern, wider; scope_next(&scope, &pattern);) {
@@ -180,7 +181,8 @@ static bool unite_scopes(const struct store *store, struct slice principal, stru
     return fits && lapse_is_ok(scope_validate(buf_slice(scope), NULL));
 }
 
-/* Finds the merged record of this kind. Returns false if the principal has none. */
+/* Finds the exposure of this kind into which the principal's excess exposures are merged. Returns false if there is
+ * none. */
 static bool find_merged(const struct store *store, struct slice principal, enum exposure_kind kind, uint32_t *i)
 {
     const struct exposure_range range = exposures_of_point(store, principal, (struct slice){0});
@@ -223,14 +225,16 @@ static void merge_exposure(struct apply *apply, const struct exposure *exposure)
     const struct exposure *old = exposure_at(store, i);
     struct buf scope;
     buf_init(&scope, LIMIT_SCOPE);
-    /* The principal's permitted scope may have changed since the older exposures were opened, so both can fail. */
+    /* The principal's permitted scope may have changed since the older exposures were opened, so both attempts to unite
+     * the scopes can fail. */
     const bool fits = unite_scopes(store, (struct slice){0}, old->scope, exposure->scope, &scope) ||
                       unite_scopes(store, merged.principal, old->scope, exposure->scope, &scope);
     merged.scope = fits ? buf_slice(&scope) : slice_str("*");
     merged.since_ms = min_i64(merged.since_ms, old->since_ms);
     merged.until_ms = later_or_never(merged.until_ms, old->until_ms);
     merged.attest_ms = later_or_never(merged.attest_ms, old->attest_ms);
-    /* The new ID prevents an operator from attesting more than they have seen. One new ID per command is sufficient. */
+    /* The merged exposure gets a new ID, so that an operator who attests the old ID does not resolve access that they
+     * have not seen. One new ID per command is sufficient. */
     const bool is_from_this_command = old->id > store->revision - apply->outcome->n_events;
     if (!is_from_this_command || !slice_equal(merged.scope, old->scope) || merged.until_ms != old->until_ms ||
         merged.attest_ms != old->attest_ms)

@@ -1,9 +1,9 @@
-/* Stores the last report for each prober and probe target, for one day. The audit log has the history. These objects
- * limit how much a prober can write to that log.
+/* Stores the last report for each prober and probe target, for one day. The audit log has the history. The stored
+ * reports are used to limit how often a prober can write to the audit log.
  *
  *   REPORT_PROBE_RESULT --> PROBE_RESULT, object "PROBER TARGET" --one day without another report--> removed
  *
- * The reports of each prober are independent. Another prober can neither replace nor block them. */
+ * The reports of each prober are independent. Another prober can neither replace nor block a prober's reports. */
 #include "store/enforcement/probe_results.h"
 
 #include "proto/grant/probe_report.h"

@@ -1,4 +1,4 @@
-/* The latest result of each prober for each probe target. */
+/* The latest result of each prober (a principal that tests from outside that access ends) for each target. */
 #ifndef LAPSE_STORE_ENFORCEMENT_PROBE_RESULTS_H
 #define LAPSE_STORE_ENFORCEMENT_PROBE_RESULTS_H
 

@@ -1,6 +1,6 @@
 /* Database privileges that exist without a grant, as reported by enforcement points. The store keeps one scan for each
- * reporter and database, with its findings. It adds the data that a point cannot know or be trusted with: the reporter,
- * and the time at which each finding was first seen.
+ * reporter and database, with its findings. The store adds the data that a point cannot know or be trusted with: the
+ * reporter, and the time at which each finding was first seen.
  *
  *   REPORT_STANDING_ACCESS --> STANDING_SCANNED with the changes --30 days without a report--> removed, with findings
  *
@@ -27,8 +27,8 @@ static uint32_t count_with_prefix(const struct store *store, enum object_kind ki
     return end_of(store, kind, prefix) - object_lower_bound(&store->objects, kind, prefix);
 }
 
-/* Checks that the report fits the limits, and charges its cost. The findings that it removes free capacity only for the
- * next report. */
+/* Checks that the report fits the limits, and charges it to the reporter's rate limit. The findings that the report
+ * removes free capacity only for the next report. */
 static lapse_result charge_report(struct apply *apply, bool is_new, struct standing_scan *scan)
 {
     const struct store *store = apply->store;
@@ -92,12 +92,12 @@ static struct object scan_object(struct store *store, const struct standing_scan
     buf_clear(&store->scratch);
     struct wire_writer writer = wire_writer(&store->scratch);
     standing_scan_write(&writer, scan);
-    CHECK(!writer.failed); /* LIMIT_STANDING_REPORT_BYTES leaves space for what the store adds. */
+    CHECK(!writer.failed); /* LIMIT_STANDING_REPORT_BYTES leaves space for the fields that the store adds to a scan. */
     return (struct object){OBJECT_STANDING_SCAN, scan->name, buf_slice(&store->scratch),
                            scan->reported_ms + LIMIT_STANDING_KEPT_MS};
 }
 
-/* Stores the scan without its changes, and emits an event that contains them. */
+/* Stores the scan without its list of changed findings, and emits an event that contains that list. */
 static void record_scan(struct apply *apply, struct standing_scan *scan)
 {
     struct standing_finding finding;
@@ -190,8 +190,8 @@ static const char *check_finding(const struct store *store, const struct object 
                : "invalid finding of standing access";
 }
 
-/* Removes an expired scan. A long list of findings is removed in several steps, each the size of one report. The scan
- * stays due until its list is empty. */
+/* Removes an expired scan. A long list of findings is removed in several steps, each the size of one report. The scan's
+ * timer keeps firing until its list is empty. */
 static void expire_scan(struct apply *apply, const struct object *object)
 {
     struct store *store = apply->store;

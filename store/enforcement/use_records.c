@@ -3,9 +3,9 @@
  *   batch --> instance is registered --> not a duplicate --> all grants in its scope --> within its rate limit
  *         --> for each grant: update totals, emit USE_RECORDED --> update the time up to which the record is complete
  *
- * A point's batches are numbered, so a retry changes nothing. A node's batches have a request key instead. An ended
- * grant accepts reports of its last uses for as long as it is stored. A grant's revision does not change, because
- * enforcement points do not need this information. */
+ * A point's batches are numbered, so a retry changes nothing. A node's batches have an idempotency key instead. An
+ * ended grant accepts reports of its last uses for as long as it is stored. Recording a use does not change the grant's
+ * revision, because enforcement points do not need the usage totals. */
 #include "store/enforcement/use_records.h"
 
 #include "proto/model.h"
@@ -22,7 +22,8 @@ static uint32_t slot_of(const struct store *store, const struct grant_use *use)
     return slot != 0 && u48_get(store_record(store, slot)->activated_revision) != 0 ? slot : 0;
 }
 
-/* Returns the time up to which the point has spent its credit for records. Old unspent credit expires. */
+/* Returns the state of the point's rate limit: the time up to which it has consumed its allowance of usage records.
+ * Allowance that is older than LIMIT_USE_SAVED_MS expires. */
 static int64_t paid_ms(const struct point_item *point, int64_t now_ms)
 {
     int64_t first_ms = (int64_t)u48_get(point->registered_ms) - LIMIT_USE_ADVANCE_MS;
@@ -46,7 +47,8 @@ static lapse_result check_point(struct apply *apply, const struct point_item *po
                 "grant %.*s is outside this enforcement point's scope; report only access that the point has allowed",
                 SHOWN(use.grant_id));
     }
-    /* An instance's last batch is exempt from the rate limit, because there is only one and it cannot be postponed. */
+    /* The batch that an instance sends at shutdown is exempt from the rate limit, because it is sent only once and
+     * cannot be postponed. */
     int64_t wait_ms = paid_ms(point, apply->now_ms) - apply->now_ms;
     if (wait_ms > 0 && !batch->last)
         return lapse_fail(
@@ -111,7 +113,8 @@ static void apply_point_batch(struct apply *apply, uint32_t item, struct use_bat
     digest_add(&store->sum, point_digest(point, store->strings.chunks));
 }
 
-/* Only a command with an event is remembered by its request key, so a batch that would emit none is rejected. */
+/* Rejects a batch that would emit no event, because the store remembers an idempotency key only for a command with an
+ * event. */
 static lapse_result apply_node_batch(struct apply *apply, struct use_batch *batch)
 {
     struct grant_use use;

@@ -1,15 +1,16 @@
-/* Finds the grants of a bulk revocation, in slices that are short enough not to block the event loop.
+/* Finds the grants of a bulk revocation, in steps ("slices") that are short enough not to block the event loop.
  *
  * Every node must revoke the same grants in the same command. A slice is therefore measured only in quantities that are
  * equal on all nodes: the examined members of a list, and the revoked grants. If no index applies (a subtree, a
- * requester), the number of collecting slices follows from the number of live grants. Slots differ between nodes, so
- * collected grants are sorted by the revisions of their requests.
+ * requester), all live grants are scanned to collect the matches, and the number of slices for that follows from the
+ * number of live grants. Slots differ between nodes, so collected grants are sorted by the revisions of their requests.
  *
  *   lists      in index order (index_order), which a restore rebuilds; `after` is the key of the last examined grant
  *   collected  one sorted run of matches for each slice; the runs are merged while the grants are revoked
  *
- * A restored store has no runs. It collects the remaining grants in one pass, outside the event loop. A grant that has
- * reached its own deadline meanwhile may be in the runs of only some nodes, so it is skipped and not counted. */
+ * A snapshot does not contain the sorted runs of matches. A restored store therefore collects the remaining grants in
+ * one pass, outside the event loop. A grant that has reached its own deadline meanwhile may be in the runs of only some
+ * nodes, so it is skipped and not counted. */
 #include "store/grants/bulk_revocation_walk.h"
 
 #include <stdlib.h>
@@ -112,10 +113,13 @@ bool bulk_revocation_is_short(const struct store *store, const struct store_filt
 
 struct budget {
     uint32_t grants; /* Number of grants that may still be revoked. */
-    uint32_t below;  /* Likewise for their descendants. The remaining descendants follow with their parents' timers. */
+    /* Number of descendants that may still be revoked. Further descendants are revoked later, by their parents'
+     * timers. */
+    uint32_t below;
 };
 
-/* Returns true if this bulk revocation must still revoke the grant, which may have reached its own deadline. */
+/* Returns true if this bulk revocation must still revoke the grant. Returns false if the grant has meanwhile reached
+ * its own deadline. */
 static bool must_revoke(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot,
                         int64_t now_ms)
 {
@@ -180,8 +184,8 @@ void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocatio
     struct bulk_revocation bulk_revocation;
     uint32_t count, live = store_live(store);
     bulk_revocation_show(store, entry, &bulk_revocation);
-    /* A list may contain so many ended grants that scanning all live grants is cheaper. But a collecting slice examines
-     * too many grants to evaluate a policy for each. */
+    /* A list may contain so many ended grants that scanning all live grants is cheaper. That scan is not used with
+     * `disallowed`, because each of its steps examines too many grants to evaluate a policy for each. */
     if (!grant_id_is_zero(entry->parent)) {
         entry->method = BULK_REVOCATION_BY_PARENT;
     } else if (!shortest_list(store, &bulk_revocation.filter, &entry->method, &count) ||
@@ -192,7 +196,8 @@ void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocatio
     walk->next = entry->method == BULK_REVOCATION_COLLECTING ? 1 : first_along(store, entry);
 }
 
-/* Entries after the bulk revocation's own revision were requested or approved later, and are not covered. */
+/* Returns true at the end of the scan. List entries after the bulk revocation's own revision were requested or approved
+ * later, and are not covered. */
 static bool is_past_end(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot)
 {
     return slot == 0 || order_of(store, entry, slot) > entry->id;
@@ -216,7 +221,7 @@ static bool slice_along(struct apply *apply, struct bulk_revocation_entry *entry
     return is_past_end(store, entry, walk->next);
 }
 
-/* A task has so few live grants that one slice revokes all of them. */
+/* Revokes all live grants of a task in one step, which is possible because a task has few of them. */
 static void slice_task(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
 {
     uint32_t slots[LIMIT_TASK_GRANTS], n = task_grants_live(apply->store, entry->task_id, slots);
@@ -274,7 +279,8 @@ static void collect_matches(const struct store *store, const struct bulk_revocat
     walk->runs[walk->n_runs++] = run;
 }
 
-/* Removes the oldest match from all runs. Returns false if there is none. */
+/* Removes the match with the oldest request from the sorted lists of collected matches. Returns false if none is
+ * left. */
 static bool pop_oldest_match(struct bulk_revocation_walk *walk, struct bulk_revocation_match *match)
 {
     struct bulk_revocation_run *oldest = NULL;
@@ -316,8 +322,8 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
     bool done = false;
     CHECK(entry->method != BULK_REVOCATION_QUEUED);
     if (entry->method == BULK_REVOCATION_COLLECTING) {
-        /* The number of slices was fixed at the start, so the last slice also examines the grants that were added
-         * since. */
+        /* The number of scan steps was fixed when the scan started, so the last step also examines all grants that were
+         * added since then. */
         bool last = --entry->left == 0;
         if (walk->next != 0)
             collect_matches(apply->store, entry, walk, last ? UINT32_MAX : LIMIT_BULK_REVOCATION_SCAN);

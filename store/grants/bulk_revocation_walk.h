@@ -1,4 +1,4 @@
-/* Finds and revokes the grants of a bulk revocation, in slices of bounded cost. */
+/* Finds and revokes the grants of a bulk revocation, in steps ("slices") of bounded cost. */
 #ifndef LAPSE_STORE_GRANTS_BULK_REVOCATION_WALK_H
 #define LAPSE_STORE_GRANTS_BULK_REVOCATION_WALK_H
 
@@ -12,7 +12,7 @@ void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocatio
 /* Revokes about `count` grants and about as many descendants. Returns true if the scan is complete. */
 bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entry *entry,
                                 struct bulk_revocation_walk *walk, uint32_t count);
-/* Revokes all grants of a short bulk revocation. */
+/* Revokes all grants of a bulk revocation for which bulk_revocation_is_short() is true. */
 void bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry);
 /* Returns true if the scan method `method` is valid for the filter. */
 bool bulk_revocation_method_is_valid(const struct store_filter *filter, uint32_t method);

@@ -159,7 +159,7 @@ lapse_result bulk_revocations_check_capacity(struct apply *apply, const struct s
 {
     bool offboards = apply->command->type == COMMAND_OFFBOARD;
     bool blocks_subject = offboards || apply->command->type == COMMAND_LOCK;
-    /* One slot is reserved for a restore. */
+    /* One slot in the queue of bulk revocations is reserved for the revocation that a restore starts. */
     uint32_t most =
         blocks_subject ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED;
     if (apply->store->bulk_revocations.n < most || bulk_revocation_is_short(apply->store, filter))
@@ -185,7 +185,7 @@ static void start_revocation(struct apply *apply, const struct bulk_revocation *
     struct stopped_tasks tasks = {0};
     if (grant_id_is_zero(entry->task_id))
         tasks = tasks_stop_covered(apply, entry);
-    /* Tasks with many grants are ended in slices, if the revocation can be queued. */
+    /* If the affected tasks have many grants and the queue has capacity, revoke them in several steps. */
     if (tasks.n + tasks.grants > LIMIT_BULK_REVOCATION_AT_ONCE && !disallowed &&
         store->bulk_revocations.n <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED)
         at_once = false;
@@ -195,7 +195,7 @@ static void start_revocation(struct apply *apply, const struct bulk_revocation *
                   entry->resource == 0 || tasks.exceed_filter ? slice_str("*") : store_string(store, entry->resource),
                   selector);
     if (at_once) {
-        /* Complete it in one slice, regardless of other bulk revocations in progress. */
+        /* Complete this bulk revocation in one step, regardless of others in progress. */
         bulk_revocation_walk_short(apply, entry);
         if (tasks.n > 0)
             (void)tasks_end_stopped(apply, UINT32_MAX);
@@ -291,7 +291,8 @@ static bool position_is_valid(const struct disk_bulk_revocation *bulk_revocation
            (first && bulk_revocation_method_is_valid(&bulk_revocation->filter, bulk_revocation->method));
 }
 
-/* Returns true if these can be the names that were recorded for this member of the filter. */
+/* Returns true if `person` is a valid list of the names that were recorded for the filter's `person` or
+ * `responsible`. */
 static bool names_are_valid(const struct person_names *person, struct slice member)
 {
     for (uint32_t i = 0; i < person->n; i++)

@@ -3,13 +3,13 @@
  *   started --+-- an index finds few candidates ------------------------> done in the same command
  *             '-- queued --> in progress: one slice with each ADVANCE --> done
  *
- * From its revision on, a bulk revocation covers every grant that was live and matched at that revision. Grants are
- * not marked. The fields that a filter compares are immutable or have revisions, so state_at() can evaluate the
- * filter at any later time. A covered grant immediately counts as revoked for all commands and checks, and its event
- * follows with the slice that reaches it, unless it expires first.
+ * From its revision on, a bulk revocation covers every grant that was live and matched at that revision. The covered
+ * grants are not modified at that revision. The fields that a filter compares are immutable or have revisions, so
+ * state_at() can evaluate the filter at any later time. A covered grant immediately counts as revoked for all commands
+ * and checks, and its event follows when the scan reaches it, unless it expires first.
  *
- * A bulk revocation also terminates the tasks that it covers (tasks_stop_covered), and finishes its barrier only
- * after their grants are revoked. Queued bulk revocations run one at a time, oldest first. */
+ * A bulk revocation also terminates the tasks that it covers (tasks_stop_covered), and finishes its barrier only after
+ * their grants are revoked. Queued bulk revocations run one at a time, oldest first. */
 #ifndef LAPSE_STORE_GRANTS_BULK_REVOCATIONS_H
 #define LAPSE_STORE_GRANTS_BULK_REVOCATIONS_H
 
@@ -21,11 +21,12 @@ void bulk_revocation_encode(struct wire_writer *writer, const struct store *stor
 /* Returns RESOURCE_EXHAUSTED if the bulk revocation would have to be queued and the queue is full.
  * LIMIT_BULK_REVOCATIONS_RESERVED slots are reserved for offboarding. Call it before the command's first change. */
 lapse_result bulk_revocations_check_capacity(struct apply *apply, const struct store_filter *filter) LAPSE_MUST_USE;
-/* Starts a bulk revocation with the filter, actor and reason in `bulk_revocation`. The outcome's revision is its ID.
- * With `disallowed`, it revokes only the grants for which policies_disallow() is true; that requires filter.policy,
- * and the revocation must be short enough to complete in this command. */
+/* Starts a bulk revocation with the filter, actor and reason in `bulk_revocation`. The revision in the command's
+ * outcome is the bulk revocation's ID. With `disallowed`, it revokes only the grants for which policies_disallow() is
+ * true; that option requires filter.policy, and the revocation must be short enough to complete in this command. */
 void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *bulk_revocation, bool disallowed);
-/* Starts the bulk revocation for a new lock on filter.responsible. The barrier has the lock's selector. */
+/* Starts the bulk revocation for a new lock on filter.responsible. The barrier also covers the access that the lock
+ * denies. */
 void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *bulk_revocation);
 /* Applies the command that revokes all matching grants. */
 lapse_result bulk_revocations_apply(struct apply *apply) LAPSE_MUST_USE;

@@ -10,11 +10,12 @@
 struct family {
     uint32_t slot;
     const struct transition *transition; /* NULL if the grant is an undecided extension, which is cancelled. */
-    uint64_t barrier;                    /* Set if the barrier has yet to be finished. */
+    uint64_t barrier;                    /* The ID of the barrier, if barrier_finish() must still be called for it. */
     uint32_t grants;                     /* Number of grants that have ended. */
 };
 
-/* Ends the family and opens its barrier. With a `task_scope`, the caller must finish the barrier. */
+/* Ends a grant and its descendants, and opens their barrier. With a `task_scope`, the caller must finish the
+ * barrier. */
 static void end_family(struct apply *apply, struct family *family, struct slice reason, struct slice task_scope)
 {
     struct store *store = apply->store;
@@ -41,8 +42,8 @@ static void end_family(struct apply *apply, struct family *family, struct slice 
     }
 }
 
-/* Ends the families, which have the same resource, and the tasks that this stops. Each barrier waits for all of these
- * tasks. */
+/* Ends several grants on the same resource with their descendants, and the tasks that they started. Each barrier waits
+ * for all of these tasks. */
 static void end_families(struct apply *apply, struct family *families, uint32_t n, struct slice reason)
 {
     struct slice task_scope = {0};

@@ -5,9 +5,9 @@
 #include "store/lookup/rules.h"
 #include "store/state/apply.h"
 
-/* Terminates the grant, its descendants, and the tasks that lose their roots. Opens a barrier for a revocation, and
- * whenever other grants are affected. The barrier also waits for the grants of those tasks. The outcome's revision
- * is that of the family's last event, which is also the barrier's ID. */
+/* Terminates the grant, its descendants, and the tasks that any of these grants started. Opens a barrier for a
+ * revocation, and whenever other grants are affected. The barrier also waits for the grants of those tasks. The
+ * outcome's revision is that of the last event of the grant and its descendants, which is also the barrier's ID. */
 void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition,
                            struct slice reason);
 /* Works like transition_end_family() for all grants that extend one another. The grant in `slot` comes last, so its

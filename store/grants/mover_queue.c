@@ -74,7 +74,8 @@ void movers_lost(struct apply *apply, struct slice member)
         return;
     movers_put(store, movers_name(&name, MOVERS_QUEUED, member, (struct slice){0}), &(struct movers_work){0}, 0);
     store->movers.has_work = true;
-    /* Treat this many queued people as one change, so that they are counted together before any access is revoked. */
+    /* If too many people are queued, re-evaluate all grants instead, so that the affected people are counted together
+     * before any access is revoked. */
     uint32_t queued = holds_range(store, OBJECT_MOVER, MOVERS_QUEUED, NULL);
     if (queued > store_lifecycle(store).movers_max || queued >= LIMIT_MOVERS_QUEUED) {
         movers_remove_all(store, MOVERS_QUEUED);
@@ -82,8 +83,8 @@ void movers_lost(struct apply *apply, struct slice member)
     }
 }
 
-/* This does not call movers_request_round(), because a slice of movers.c may be in progress with its own copy of
- * MOVERS_WORK. */
+/* This function does not call movers_request_round(), because a step of movers.c may be in progress with its own copy
+ * of MOVERS_WORK. */
 void movers_ended(struct apply *apply, uint32_t slot)
 {
     struct store *store = apply->store;

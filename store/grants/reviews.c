@@ -4,8 +4,8 @@
  *                        '-- due --> overdue: blocks its requester and subject --> CLOSE_REVIEW --> removed
  *
  * A review contains all data needed to close it, because the grant may have been removed by then. Each request checks
- * whether its principals are blocked, so overdue reviews are indexed, in name order. There are usually few, and at most
- * LIMIT_REVIEWS (0.2 ms). */
+ * whether its principals are blocked, so overdue reviews are indexed, in name order. There are usually few overdue
+ * reviews, and checking the maximum of LIMIT_REVIEWS takes 0.2 ms. */
 #include "store/grants/reviews.h"
 
 #include "store/grants/limits.h"
@@ -18,7 +18,7 @@ bool reviews_have_capacity(const struct store *store)
     return store->objects.kinds[OBJECT_REVIEW].n < LIMIT_REVIEWS;
 }
 
-/* Scans all reviews (1 ms). Only break-glass requests call it. */
+/* Scans all reviews, which takes about 1 ms at the limit. Only break-glass requests call this function. */
 uint32_t reviews_of_requester(const struct store *store, struct slice principal)
 {
     uint32_t n = 0;

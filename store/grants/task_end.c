@@ -24,7 +24,7 @@ static void finish_task(struct apply *apply, struct task *task, bool revokes)
 }
 
 /* The task's AI agent and its requester may complete or revoke it. Its responsible person, and any caller that may
- * revoke its root grant, may revoke it. */
+ * revoke the grant that started it, may revoke the task. */
 static lapse_result permit_end(struct apply *apply, const struct task *task, uint32_t root)
 {
     const struct store *store = apply->store;
@@ -86,8 +86,8 @@ bool tasks_end_stopped(struct apply *apply, uint32_t count)
     return true;
 }
 
-/* Ends a task that has expired or was stopped. The approved grants of an expired task expire at their own deadlines,
- * which are not later than the task's. Its open requests are cancelled. */
+/* Ends a task that has expired or was marked as revoked. The approved grants of an expired task expire at their own
+ * deadlines, which are not later than the task's. Its open requests are cancelled. */
 static void end_by_clock(struct apply *apply, struct task *task)
 {
     struct store *store = apply->store;
@@ -95,7 +95,7 @@ static void end_by_clock(struct apply *apply, struct task *task)
     bool expires = task->state == TASK_ACTIVE;
     if (expires)
         task->state = TASK_EXPIRED;
-    /* A stopped task needs a revocation even without live grants, because a call can outlive the grant that allowed
+    /* A revoked task needs a barrier even without live grants, because a tool call can outlive the grant that allowed
      * it. */
     finish_task(apply, task, !expires);
     for (uint32_t i = 0; i < n && expires; i++)

@@ -86,8 +86,8 @@ static lapse_result find_grant(struct apply *apply, uint32_t *slot)
         result = transitions_wrong_state(store, COMMAND_SET_TOKEN, *slot, apply->now_ms, error);
     if (lapse_is_ok(result))
         result = locks_permit_grant(apply, *slot);
-    /* The caller may be a requester other than the subject. It needs no role, so a lock on it must be checked
-     * separately. */
+    /* The caller may be a requester other than the subject. Such a requester needs no role for this command, so the
+     * role check has not rejected a locked requester. */
     if (lapse_is_ok(result))
         result = locks_permit(apply, command->principal, (struct slice){0});
     return result;

@@ -100,7 +100,7 @@ void transition_end(struct apply *apply, uint32_t slot, const struct transition 
     tasks_grant_ended(apply, slot);
     if (transition->next != GRANT_EXPIRED && transition->next != GRANT_TIMED_OUT)
         movers_ended(apply, slot);
-    /* An ended parent may have waited for this child. */
+    /* A parent in a final state may have been waiting for this child to end, so update its timer. */
     if (parent != 0 && grant_state_is_ended((enum grant_state)store_record(store, parent)->state))
         timers_arm(store, parent);
 }

@@ -5,8 +5,8 @@
  *   ADD_ACCOUNT with a certificate: a key        |      '--REMOVE_ACCOUNT, RELEASE_NAME--> removed
  *      '--LOG_IN with that key in time ----------'
  *
- * The name that an identity provider reports is used only once, for a new account, and only if nothing in the store
- * refers to that name. */
+ * The name that an identity provider reports is used only once, for a new account, and only if no role, grant or other
+ * record in the store refers to that name. */
 #include "store/identity/accounts.h"
 
 #include "base/text.h"
@@ -39,7 +39,8 @@ struct search {
     bool found;
 };
 
-/* Ignores "user:*" and "*", which match all people regardless of their names. */
+/* Records whether the pattern matches the searched name. Ignores "user:*" and "*", which match all people regardless of
+ * their names. */
 static void match_pattern(void *arg, struct slice pattern)
 {
     struct search *search = arg;
@@ -54,7 +55,8 @@ static void match_eligibility(void *arg, const struct object *object, const stru
     match_pattern(arg, eligibility->member);
 }
 
-/* Having the role requester through a prefix is harmless, because others must still approve the requests. */
+/* Returns true if the name has any role. The role requester through a prefix does not count, because other users must
+ * still approve the requests. */
 static bool has_roles(const struct store *store, struct slice name)
 {
     return roles_bound(&store->roles, name) != 0 ||
@@ -93,7 +95,8 @@ static lapse_result check_capacity(struct apply *apply, struct slice person)
         LIMIT_ACCOUNTS);
 }
 
-/* One issuer may add an account only while it has fewer accounts than there are free slots. */
+/* Enforces a fair share: an issuer may add an account only while it has fewer accounts than the cluster's account table
+ * has free slots. */
 static lapse_result check_share(struct apply *apply, struct slice issuer)
 {
     /* An account's name begins with its issuer's name, so the accounts of one issuer are adjacent. */
@@ -153,8 +156,8 @@ static struct object encode_account(struct store *store, const struct account *a
     return (struct object){OBJECT_ACCOUNT, account->name, buf_slice(&store->scratch), account->until_ms};
 }
 
-/* Queues the affected principals for re-evaluation. An account provides its person's groups. An additional name also
- * determines which eligibilities count as set by the person themselves. */
+/* Queues the grants of the affected principals for re-evaluation, because an account provides its person's groups. A
+ * linked certificate name is queued too, because it determines which eligibilities count as self-assigned. */
 static void queue_movers(struct apply *apply, const struct account *account)
 {
     movers_lost(apply, account->person);
@@ -197,7 +200,8 @@ static void delete_account(struct apply *apply, const struct object *object)
     const bool is_name = account_is_certificate(&account);
     queue_movers(apply, &account);
     objects_delete(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
-    locks_update_leaver(apply, person); /* The name of a retired person becomes free without accounts. */
+    /* A disabled person whose retention period is over releases their name with their last account. */
+    locks_update_leaver(apply, person);
     if (is_name) {
         locks_update_names(apply, person);
         locks_update_names(apply, id);
@@ -262,8 +266,7 @@ lapse_result accounts_validate(const struct command *command, struct lapse_error
     return printable_validate(command->remove_account.name, LIMIT_OBJECT_NAME, "name", error);
 }
 
-/* A name must resolve to its person in one step, so a name that has accounts cannot be an additional name of another
- * person. */
+/* Aliases must not form chains, so a name that has accounts cannot become an additional name of another person. */
 static lapse_result check_names(struct apply *apply, const struct account *account)
 {
     struct slice person = accounts_person(apply->store, account->person);
@@ -276,7 +279,8 @@ static lapse_result check_names(struct apply *apply, const struct account *accou
                           "%.*s has accounts of their own (lapse account list); remove them first", SHOWN(account->id));
     if (!account_is_certificate(account))
         return lapse_ok();
-    /* A lock on either name would extend to the other one, without a barrier, and could lock out the last operator. */
+    /* Reject linking two names if either is locked. The lock would extend to the other name without a confirmation from
+     * enforcement points, and could lock out the last operator. */
     lapse_result result = locks_permit(apply, account->person, (struct slice){0});
     return lapse_is_ok(result) ? locks_permit(apply, account->id, (struct slice){0}) : result;
 }
@@ -345,7 +349,8 @@ static lapse_result check_expected(struct apply *apply, const struct account *ac
     return lapse_is_ok(result) ? check_capacity(apply, account->person) : result;
 }
 
-/* A person can have only one expected account. A new request replaces the previous one. */
+/* Removes the placeholder for the person's announced login. A person can have only one placeholder, so a new one
+ * replaces it. */
 static void forget_expected_of(struct apply *apply, struct slice person)
 {
     const struct object *object = NULL;
@@ -385,8 +390,8 @@ static void remove_with_logins(struct apply *apply, const struct object *object)
     logins_end_account(apply, &account);
 }
 
-/* An operator whose two names count as two people could approve their own requests. Also, a leaver's additional name is
- * denied access only while it belongs to the leaver. */
+/* Restricts the unlinking of a person's names. An operator whose two names count as two people could approve their own
+ * requests. Also, a leaver's additional name is denied access only while it belongs to the leaver. */
 lapse_result accounts_permit_apart(struct apply *apply, struct slice person)
 {
     const struct object *at = NULL;
@@ -407,8 +412,8 @@ lapse_result accounts_permit_apart(struct apply *apply, struct slice person)
                       SHOWN(person), SHOWN(name));
 }
 
-/* Callers cannot remove the account that they are logged in with. They could not log in again, and if they are the last
- * operator, the cluster would have none. */
+/* Callers cannot remove the account that they are logged in with. Such a caller could not log in again, and if the
+ * caller is the last operator, the cluster would have no operator. */
 static lapse_result check_removed(struct apply *apply, const struct account *account)
 {
     const struct command *command = apply->command;

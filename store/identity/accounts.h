@@ -14,13 +14,14 @@ void accounts_confirm(struct apply *apply, const struct login *login, struct acc
 struct slice accounts_leave_group(struct apply *apply, struct slice name, struct slice group);
 /* Validates a command that adds or removes an account. */
 lapse_result accounts_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns PERMISSION_DENIED if the caller would split the caller's own names into several people. */
+/* Returns PERMISSION_DENIED if the command would unlink the caller's own names, so that they would count as different
+ * people. */
 lapse_result accounts_permit_apart(struct apply *apply, struct slice person) LAPSE_MUST_USE;
 /* Adds or removes an account. */
 lapse_result accounts_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Returns the number of the person's accounts, and removes them if `may` is true. */
 uint32_t accounts_remove_all(struct apply *apply, struct slice person, bool may);
-/* Validates accounts in a snapshot, and removes expected accounts that were not used in time. */
+/* Validates accounts in a snapshot, and removes the placeholders for announced logins that did not occur in time. */
 extern const struct object_module account_module;
 
 #endif

@@ -1,4 +1,4 @@
-/* Stores the documents of issuers in encoded form. The nodes, not the store, verify the issuers' tokens. */
+/* Stores the configurations of issuers in encoded form. The nodes, not the store, verify the issuers' tokens. */
 #include "store/identity/issuers.h"
 
 #include "proto/grant/identifiers.h"
@@ -42,8 +42,8 @@ uint64_t issuers_version(const struct object *object)
 }
 
 /* Rejects changes that would break existing accounts. Accounts are identified by this provider's IDs, and the same IDs
- * at another provider would be other people. After a change of the claim that holds the ID, only a token can identify
- * its account, by its `sub` (store_account_by()). */
+ * at another provider would be other people. If the issuer is changed to use another claim as the ID, an existing
+ * account can be found only through the `sub` claim of a new token (store_account_by()). */
 static lapse_result check_accounts(struct apply *apply, const struct object *was, const struct issuer *issuer)
 {
     struct issuer *before;

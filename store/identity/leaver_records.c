@@ -8,7 +8,8 @@
 #include "store/lookup/leaver_lookup.h"
 #include "store/lookup/lock_lookup.h"
 
-/* Intervals at which the store checks again for another operator, and for capacity to start a bulk revocation. */
+/* Intervals at which the store retries a postponed step of disabling a user: while the user is the last operator, and
+ * while the queue of bulk revocations is full. */
 #define OPERATOR_RETRY_MS 10000
 #define CAPACITY_RETRY_MS 10
 
@@ -23,7 +24,7 @@ bool leavers_is_blocked(const struct leaver *leaver)
     return leaver->state >= LEAVER_DISABLED;
 }
 
-/* Returns the name of the leaver's key, or an empty slice if it needs none. */
+/* Returns the name of the leaver's index entry (OBJECT_SCIM_KEY), or an empty slice if it needs none. */
 static struct slice key_of(const struct leaver *leaver, char key_buf[LIMIT_OBJECT_NAME])
 {
     uint8_t hash[SHA256_BYTES];

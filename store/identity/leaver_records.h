@@ -7,17 +7,18 @@
 
 /* Returns the leaver for the account with this issuer and ID, or NULL. */
 const struct object *leavers_find(const struct store *store, struct slice issuer, struct slice id);
-/* Returns true if the leaver's state denies access. A leaver that is held or is the last operator keeps access. */
+/* Returns true if the leaver's state denies access. A leaver keeps access while an operator's confirmation is
+ * outstanding, or if they are the last operator. */
 bool leavers_is_blocked(const struct leaver *leaver);
 /* Returns PERMISSION_DENIED if the account is disabled, even if it has never logged in. */
 lapse_result leavers_permit_account(struct apply *apply, struct slice issuer, struct slice id) LAPSE_MUST_USE;
 /* Works like locks_permit() for the login's subject, but admits an account that its SCIM client has enabled again. */
 lapse_result leavers_permit_login(struct apply *apply, const struct login *login) LAPSE_MUST_USE;
-/* Stores the leaver, and updates its key and the person's lock. Emits an event unless `type` is 0. `leaver` then
- * borrows from the stored object. */
+/* Stores the leaver, and updates its index entry and the person's lock. Emits an event unless `type` is 0. `leaver`
+ * then borrows from the stored object. */
 void leavers_put(struct apply *apply, enum store_event_type type, struct leaver *leaver);
-/* Removes a leaver and its key, emits the event with the reason `why`, and updates the person's lock. The caller
- * must first remove a held leaver from its hold. */
+/* Removes a leaver and its index entry, emits the event with the reason `why`, and updates the person's lock. The
+ * caller must first remove the leaver from any pending mass revocation (hold). */
 void leavers_remove(struct apply *apply, const struct object *object, struct slice why);
 /* Removes the leavers of a person who is logging in after being enabled again. */
 void leavers_return(struct apply *apply, struct slice person);

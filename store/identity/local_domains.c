@@ -41,7 +41,7 @@ static lapse_result match_name(void *arg, struct slice *name, const char *field,
     return lapse_ok();
 }
 
-/* Names repeat, so each is examined only once. */
+/* The same name occurs in many grants, so each interned string is examined only once. */
 static void match_string(struct search *search, string_id id)
 {
     struct slice name = store_string(search->store, id);

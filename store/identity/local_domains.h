@@ -1,4 +1,4 @@
-/* The trust domains whose users have canonical names in this cluster. */
+/* The local domains, whose users belong to this cluster, so that user:dev1@DOMAIN means user:dev1. */
 #ifndef LAPSE_STORE_IDENTITY_LOCAL_DOMAINS_H
 #define LAPSE_STORE_IDENTITY_LOCAL_DOMAINS_H
 

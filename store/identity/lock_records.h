@@ -8,15 +8,16 @@
 struct slice locks_format_name(const struct lock *lock, char name[LOCK_NAME_SIZE]);
 /* Stores a lock with the command's caller and time. */
 void locks_put(struct apply *apply, const struct lock *requested);
-/* Updates Lock.other_names in the locks on the names of this principal's person, after the names have changed. */
+/* Updates Lock.other_names in every lock on a name of the person that `principal` refers to. Call it after the person's
+ * names have changed. */
 void locks_update_names(struct apply *apply, struct slice principal);
 /* Terminates a live login by locking its key until the login expires. */
 void locks_put_login(struct apply *apply, const struct login *login);
 /* Removes a lock. `why` appears in the event. */
 void locks_lift(struct apply *apply, const struct object *object, struct slice why);
 /* Adds or removes the lock "leaver:PERSON", so that it exists exactly while the person is disabled. The store itself
- * checks leavers, but enforcement points and watchers rely on this lock. Call it after a change to the person's
- * leavers. */
+ * checks the leaver objects, but enforcement points and watchers rely on this lock. Call this function after one of the
+ * person's leaver objects has changed. */
 void locks_update_leaver(struct apply *apply, struct slice person);
 
 #endif

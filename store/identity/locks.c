@@ -3,8 +3,8 @@
  *   LOCK ----> LOCKED, with a barrier ----> UNLOCK, or until_ms ----> UNLOCKED
  *              (an enforcement point is fenced instead)
  *
- * A lock is evaluated with each check. It changes no grants, except that it revokes those that the locked person is
- * responsible for. Locks are found in the object table by their names, which begin with the kind.
+ * A lock is evaluated with each check. A lock changes no grants, except that it revokes the grants that the locked
+ * person is responsible for. Locks are found in the object table by their names, which begin with the kind.
  *
  *   query "db/prod/orders":  resource:db/prod/orders, resource:db/prod/..., resource:db/..., resource:*
  *   query for a subtree:     the same, and all locks inside the subtree
@@ -31,7 +31,7 @@
 static uint32_t count_leaver_locks(const struct store *store)
 {
     char end[] = LEAVER_LOCK_PREFIX;
-    end[sizeof end - 2]++; /* It sorts after all names with the prefix. */
+    end[sizeof end - 2]++; /* The incremented prefix sorts after all names that start with the original prefix. */
     return store_object_from(store, OBJECT_LOCK, slice_str(end)) -
            store_object_from(store, OBJECT_LOCK, slice_str(LEAVER_LOCK_PREFIX));
 }
@@ -77,7 +77,8 @@ lapse_result locks_validate(const struct command *command, struct lapse_error *e
 
 /* --- LOCK, UNLOCK ------------------------------------------------------------------------------------------------- */
 
-/* Locks on logins and leavers are not counted, because the limits on logins and leavers bound them. */
+/* Locks on logins and leavers do not count towards the limit on locks, because the limits on logins and leavers bound
+ * them. */
 static lapse_result check_capacity(struct apply *apply, uint32_t most)
 {
     const struct store *store = apply->store;
@@ -89,8 +90,8 @@ static lapse_result check_capacity(struct apply *apply, uint32_t most)
                       most);
 }
 
-/* Callers cannot lock themselves, under any of their names. They also cannot lock the last dependable operator, because
- * the caller may be an operator only through a group. */
+/* Callers cannot lock themselves, under any of their names. Callers also cannot lock the last operator who has the role
+ * by name and long-term, because the caller may be an operator only through a group. */
 static lapse_result check_target(struct apply *apply, const struct lock *lock)
 {
     const struct store *store = apply->store;
@@ -132,7 +133,8 @@ static lapse_result apply_lock(struct apply *apply)
     result = check_target(apply, &lock);
     if (lapse_is_ok(result))
         result = check_until(apply, &lock);
-    /* An AI agent must not continue to work without a responsible person. */
+    /* Revoke the grants for which the locked person is responsible, because an AI agent must not work without a
+     * responsible person. */
     const struct bulk_revocation agents = {
         .filter = {.responsible = lock.target}, .by = apply->command->principal, .reason = lock.reason};
     bool revokes_agent_grants = lock.kind == LOCK_SUBJECT && responsible_for_any(apply->store, lock.target);
@@ -142,7 +144,7 @@ static lapse_result apply_lock(struct apply *apply)
         return result;
     if (revokes_agent_grants) {
         locks_put(apply, &lock);
-        bulk_revocations_begin_as_lock(apply, &agents); /* Its barrier also covers the lock. */
+        bulk_revocations_begin_as_lock(apply, &agents); /* The bulk revocation's barrier also covers the lock. */
         return lapse_ok();
     }
     struct slice scope = lock.kind == LOCK_RESOURCE ? lock.target : slice_str("*");
@@ -174,7 +176,8 @@ static lapse_result apply_unlock(struct apply *apply)
                           "the identity provider, or with `lapse scim enable`");
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
-    /* An offboarding has put one lock for each name, and any of them would still deny the person. */
+    /* Lift the locks on the person's other names too. An offboarding creates one lock for each name, and any remaining
+     * lock would still deny the person. */
     const struct lock lock = locks_read(object);
     for (uint32_t i = 0; i < lock.n_other_names && lock.offboarded; i++) {
         const struct object *other = locks_find(apply->store, LOCK_SUBJECT, lock.other_names[i], apply->now_ms);
@@ -232,7 +235,7 @@ static lapse_result apply_offboard(struct apply *apply)
     for (uint32_t i = 0; i < person.n; i++)
         if (!slice_equal(person.names[i], command->offboard.subject))
             offboard_subject(apply, person.names[i]);
-    /* This comes last, so that its barrier covers all of the changes above. */
+    /* Start the bulk revocation last, so that its barrier covers all changes of the offboarding. */
     bulk_revocations_begin(apply, &bulk_revocation, false);
     return lapse_ok();
 }
@@ -256,7 +259,7 @@ static bool is_canonical(const struct lock *lock, struct slice value)
     return same;
 }
 
-/* Checks that publish_lock() can have stored this object. */
+/* Checks that a lock from a snapshot is one that publish_lock() could have stored. */
 static const char *check_lock(const struct store *store, const struct object *object)
 {
     struct lock lock;

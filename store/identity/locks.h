@@ -6,7 +6,7 @@
 
 /* Validates a command that locks, unlocks or offboards. */
 lapse_result locks_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
-/* Removes the principal's eligibilities and the role binding that names exactly this principal. */
+/* Removes the principal's eligibilities and the roles that are assigned to exactly this name. */
 void locks_strip(struct apply *apply, struct slice principal);
 /* Locks or unlocks a target, or offboards a person. */
 lapse_result locks_apply(struct apply *apply) LAPSE_MUST_USE;

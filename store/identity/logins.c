@@ -59,7 +59,8 @@ static lapse_result free_name(struct apply *apply)
 
 /* --- LOG_IN, RENEW_LOGIN ------------------------------------------------------------------------------------------ */
 
-/* A token determines its workload, so only that workload's logins can have used it. */
+/* Rejects a token that was already used with another key. A token maps to one workload, so only that workload's logins
+ * are searched. */
 static lapse_result check_token(struct apply *apply, const struct login *login)
 {
     struct login other;
@@ -140,7 +141,7 @@ static lapse_result log_in(struct apply *apply, const struct login *claimed)
     const struct login_filter by_token = {.subject = login->subject, .token = login->token};
     if (login->new_key)
         logins_end_with_barrier(apply, &by_token);
-    apply->outcome->revision = 0; /* The outcome's revision is that of the login event below. */
+    apply->outcome->revision = 0; /* Reset the outcome's revision, so that it becomes that of the LOGGED_IN event. */
     login->new_key = false;
     logins_put(apply, STORE_EVENT_LOGGED_IN, login, login->until_ms);
     if (principal_is_person(claimed->subject))
@@ -148,7 +149,7 @@ static lapse_result log_in(struct apply *apply, const struct login *claimed)
     return lapse_ok();
 }
 
-/* Finds the login to renew. It must have been created with the same account. */
+/* Finds the login to renew. The login must have been created with the same account. */
 static bool find_renewed(const struct store *store, const struct login *now, struct login *login,
                          struct account *account)
 {
@@ -238,7 +239,7 @@ static void expire_login(struct apply *apply, const struct object *object)
         objects_delete(apply, STORE_EVENT_LOGIN_ENDED, OBJECT_LOGIN, object->name, NULL);
     else if (object->due_ms == login.until_ms)
         logins_put(apply, STORE_EVENT_LOGIN_ENDED, &login, kept_until_ms);
-    else { /* Its LOGIN_ENDED event has already been emitted. */
+    else { /* The login's LOGIN_ENDED event has already been emitted. */
         login_shares_remove(apply->store, object);
         object_remove(&apply->store->objects, &apply->store->sum, OBJECT_LOGIN, object->name);
     }

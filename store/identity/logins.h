@@ -4,9 +4,9 @@
 
 #include "store/changes/objects.h"
 
-/* Validates one of these commands. */
+/* Validates a command that creates, renews or terminates a login, or releases a name. */
 lapse_result logins_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
-/* Applies one of these commands. */
+/* Applies a command that creates, renews or terminates a login, or releases a name. */
 lapse_result logins_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Validates logins in a snapshot, and handles their expiry. */
 extern const struct object_module login_module;

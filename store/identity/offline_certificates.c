@@ -1,5 +1,5 @@
 /* Certificates that operators keep offline, for when no login is possible. The cluster stores neither the certificates
- * nor their keys. It stores only the holder and the expiry, with the operator's own role binding. */
+ * nor their keys. The cluster stores only each certificate's expiry time, as part of its holder's role assignment. */
 #include "store/identity/offline_certificates.h"
 
 #include "store/changes/events.h"
@@ -16,8 +16,9 @@ lapse_result certificates_validate(const struct command *command, struct lapse_e
     return lapse_ok();
 }
 
-/* The role must be bound to the caller's exact name. Groups come from logins, which are unavailable in that emergency,
- * and a prefix has no binding with this name. */
+/* Checks that the operator role is assigned to the caller's exact name. A group is not sufficient, because groups come
+ * from logins, which are unavailable when the offline certificate is needed. A prefix is not sufficient, because the
+ * expiry is stored with the assignment to the exact name. */
 static lapse_result check_bound(struct apply *apply)
 {
     struct slice name = apply->command->principal;

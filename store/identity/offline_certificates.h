@@ -6,7 +6,7 @@
 
 /* Validates the registration of a certificate. */
 lapse_result certificates_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
-/* Stores the certificate's expiry with its holder's role binding. */
+/* Stores the certificate's expiry with its holder's role assignment. */
 lapse_result certificates_apply(struct apply *apply) LAPSE_MUST_USE;
 
 #endif

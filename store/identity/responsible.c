@@ -14,8 +14,8 @@
 #include "store/lookup/lock_lookup.h"
 #include "store/tasks/tasks.h"
 
-/* Returns the person responsible for a grant that derives from a grant or task of `holder`. A person is responsible for
- * the access that a workload derives from theirs. */
+/* Returns the person responsible for a grant that derives from a grant or task of `holder`. If a workload derives a
+ * grant from a person's grant, that person is responsible for it. */
 static struct slice passed_on(struct slice responsible, struct slice holder, const struct grant *terms)
 {
     return responsible.len == 0 && principal_is_person(holder) && !principal_is_person(terms->subject) ? holder
@@ -56,7 +56,8 @@ lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint3
         memcpy(terms->claims, login.claims, sizeof terms->claims);
         terms->n_claims = login.n_claims;
         by_login = login.responsible;
-    } else if (apply->token_slot != 0) { /* Use the claims of that grant's requester, which holds its token. */
+    } else if (apply->token_slot != 0) {
+        /* Use the claims of the grant whose token was presented, because that grant's requester holds the token. */
         struct grant shown;
         slot_read_shared(store, apply->token_slot, &shown);
         memcpy(terms->claims, shown.claims, shown.n_claims * sizeof shown.claims[0]);
@@ -74,12 +75,12 @@ lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint3
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the responsible person is %.*s, and the request cannot name another user; omit responsible",
                           SHOWN(terms->responsible));
-    /* The login's responsible person must not be locked, even if another person is inherited. */
+    /* The login's responsible person must not be locked, even if the grant inherits a different responsible person. */
     return check_present(apply, by_login);
 }
 
-/* Returns true if the name belongs to a known person who could inspect and revoke the grant. A prefix with a role is
- * not sufficient, because it also matches invented names. */
+/* Returns true if the name belongs to a known person who could inspect and revoke the grant. Matching a name prefix
+ * that has a role is not sufficient, because a prefix also matches names that belong to no real person. */
 static bool can_be_responsible(const struct store *store, struct slice person)
 {
     struct account account;

@@ -46,7 +46,8 @@ lapse_result holds_apply(struct apply *apply)
     void (*const act)(struct apply *, struct slice) = confirms ? module->confirm : module->dismiss;
     if (act != NULL)
         act(apply, command_get_name(command));
-    /* Remove from the last entry backwards, so that only the entries of other holds have to move. */
+    /* Remove the hold's people from the last entry backwards, so that only the entries of other holds have to move in
+     * the table. */
     uint32_t first, n = holds_people(store, command_get_name(command), &first);
     while (n > 0)
         object_remove(&store->objects, &store->sum, OBJECT_HELD,

@@ -1,4 +1,4 @@
-/* The commands that confirm and dismiss holds. */
+/* The commands that confirm and dismiss holds, which are mass revocations that wait for an operator. */
 #ifndef LAPSE_STORE_LIFECYCLE_HOLD_COMMANDS_H
 #define LAPSE_STORE_LIFECYCLE_HOLD_COMMANDS_H
 

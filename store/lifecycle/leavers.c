@@ -8,8 +8,8 @@
  *                                 '--------- the client enables ------------------'--> RETURNING --LOG_IN--> removed
  *
  * An operator's ENABLE_ACCOUNT removes a leaver in any state. A leaver stores its person's name, so that removing or
- * moving the account does not enable the person. Keys (OBJECT_SCIM_KEY) index the frequent lookups. No SCIM client's
- * name begins with their first characters:
+ * moving the account does not enable the person. Index entries (OBJECT_SCIM_KEY) speed up frequent lookups. Each starts
+ * with a character that cannot start a SCIM client's name:
  *
  *   = PERSON HASH       a leaver that disables the person
  *   ? CLIENT REVISION   a leaver that is held
@@ -44,7 +44,8 @@ _Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_CLIENT_NAME <= LIMIT_HOLD_NAM
                "the name of a SCIM client's hold must fit");
 
 #define HOUR_MS (3600LL * 1000)
-/* Number of a closed hold's leavers that are processed per millisecond. */
+/* Number of leavers that are processed per millisecond after an operator has confirmed or dismissed a mass
+ * disabling. */
 #define RELEASED_AT_ONCE 8u
 
 /* Returns the account's person, or an empty slice if the account has never logged in and no operator has added it. */
@@ -100,7 +101,8 @@ static struct slice hold_of(struct slice client, char name_buf[LIMIT_HOLD_NAME +
     return slice_str(name_buf);
 }
 
-/* Removes the leaver's person from its hold, unless another of the person's accounts is still held. */
+/* Removes the leaver's person from the pending mass disabling (hold), unless another of the person's accounts also
+ * awaits confirmation. */
 static void leave_hold(struct apply *apply, const struct leaver *leaver)
 {
     const struct object *account = NULL;
@@ -125,8 +127,8 @@ static void remove_one(struct apply *apply, const struct object *object, struct 
 
 /* --- Disabling ---------------------------------------------------------------------------------------------------- */
 
-/* Calls `end` for each of the person's names. It reads the principal and the reason from the current command, which
- * may be an ADVANCE, so a command with a reason replaces it meanwhile. */
+/* Calls `end` for each of the person's names. `end` reads the principal and the reason from the current command. That
+ * may be an ADVANCE, which has neither, so it is temporarily replaced with a command that has both. */
 static void end_each(struct apply *apply, const struct leaver *leaver, void (*end)(struct apply *, struct slice))
 {
     const struct command *command = apply->command;
@@ -146,8 +148,8 @@ static bool can_start_revocation(const struct store *store)
     return store->bulk_revocations.n < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED;
 }
 
-/* Revokes the grants and tasks of all of the person's names. If too many bulk revocations are in progress, the leaver
- * is due again soon. */
+/* Revokes the grants and tasks of all of the person's names. If too many bulk revocations are in progress, the leaver's
+ * timer retries the revocation shortly afterwards. */
 static void revoke_grants(struct apply *apply, struct leaver *leaver)
 {
     char reason[LIMIT_REASON];
@@ -234,7 +236,8 @@ static void put_on_hold(struct apply *apply, struct leaver *leaver)
     holds_update(apply, HOLD_LEAVERS, slice_str(name), slice_str(reason));
 }
 
-/* Only people who have an account count towards the SCIM client's limit, because the others lose no access. */
+/* Only people who have an account count towards the SCIM client's hourly limit, because people without an account lose
+ * no access. */
 void leavers_disable(struct apply *apply, const struct scim_client *client, struct slice id, struct slice called)
 {
     struct store *store = apply->store;
@@ -304,7 +307,8 @@ lapse_result leavers_apply(struct apply *apply)
 
 /* --- Holds -------------------------------------------------------------------------------------------------------- */
 
-/* Records that the hold's barrier covers this name. At the limit, the barrier covers all names instead (E6). */
+/* Records that the barrier of a confirmed mass disabling covers this name. If too many names are recorded, the barrier
+ * is treated as covering all names (E6). */
 static void record_covered(struct apply *apply, struct slice name, uint64_t barrier)
 {
     struct store *store = apply->store;
@@ -316,7 +320,7 @@ static void record_covered(struct apply *apply, struct slice name, uint64_t barr
         objects_discard(store, OBJECT_SCIM_KEY, leavers_key_at_revision('@', LEAVER_ALL_RECORDED, barrier, buf));
 }
 
-/* Disables a leaver of the confirmed hold with this barrier. */
+/* Disables one leaver of the mass disabling that an operator has confirmed, and whose barrier is `barrier`. */
 static void disable_held(struct apply *apply, struct leaver *leaver, uint64_t barrier)
 {
     disable_leaver(apply, leaver);
@@ -346,7 +350,8 @@ static lapse_result check_hold(struct apply *apply, const struct hold *hold)
                : lapse_fail(apply_error(apply), LAPSE_INTERNAL, "this hold does not name a SCIM client");
 }
 
-/* Each leaver gets its own bulk revocation. The barrier of the confirmation completes after all of them. */
+/* Each leaver gets its own bulk revocation. The barrier of the confirmation completes after all of these bulk
+ * revocations. */
 static void confirm_leavers(struct apply *apply, struct slice hold)
 {
     const struct bulk_revocation all = {.id = apply->store->revision + 1,
@@ -378,12 +383,13 @@ uint32_t leavers_confirmed(const struct store *store, uint64_t barrier)
     return found;
 }
 
-/* Processes a few of the leavers that were held before the hold was closed. Returns true if none is left. */
+/* Processes a few of the leavers that were waiting when an operator confirmed or dismissed the mass disabling. Returns
+ * true if none is left. */
 static bool release_some(struct apply *apply, const struct object *work, struct slice client)
 {
     struct store *store = apply->store;
     bool confirmed = work->value.len > 0;
-    if (first_key(store, '>', client) != work) /* An earlier hold is processed first. */
+    if (first_key(store, '>', client) != work) /* Wait until the SCIM client's earlier mass disabling is processed. */
         return false;
     for (uint32_t i = 0; i < RELEASED_AT_ONCE && (!confirmed || can_start_revocation(store)); i++) {
         const struct object *key = first_key(store, '?', client);

@@ -1,5 +1,5 @@
-/* The cluster's lifecycle settings. They are one cluster object, which exists once an operator has changed a
- * setting. */
+/* The cluster's lifecycle settings. The settings are stored in one object of the kind OBJECT_CLUSTER, which exists once
+ * an operator has changed a setting. */
 #include "store/lifecycle/lifecycle_settings.h"
 
 #include "proto/model.h"

@@ -1,8 +1,9 @@
-/* Revokes grants that have lost their basis (basis.h), unless one cause affects too many people
- * (docs/design/identity.md#movers).
+/* Revokes grants that have lost their basis, which is the role, group or eligibility that allowed them (basis.h),
+ * unless one cause affects too many people (docs/design/identity.md#movers).
  *
- * After movers_lost(), ADVANCE runs a round. A round examines one person's grants in one step, or all grants in slices.
- * A person is "admitted" once their grants may be revoked without confirmation.
+ * After movers_lost(), the command ADVANCE runs a "round" of re-evaluation. A round examines one person's grants in one
+ * step, or all grants in several steps ("slices"). A person is "admitted" once their grants may be revoked without
+ * confirmation.
  *
  *   a grant without a basis:    its hold was confirmed ---------> revoked, under the confirmation's barrier
  *                               its person was admitted --------> revoked, with its own barrier
@@ -12,10 +13,10 @@
  *                               few, counting the last hour ----> they are admitted, and another round follows
  *                               too many people ----------------> a hold opens
  *
- * One change that affects many people therefore revokes nothing. If a change affects people one after another, only the
- * first few lose access. A grant is evaluated at the moment of its revocation, so it is kept if the cause has been
- * fixed meanwhile. The grants that an admitted person has requested for others pass through this process again, with
- * the cause "by:PERSON" and with their subject as the person.
+ * One change that affects many people therefore revokes nothing until an operator confirms it. If a change affects
+ * people one after another, only the first few lose access. A grant is evaluated at the moment of its revocation, so it
+ * is kept if the cause has been fixed meanwhile. If an admitted person has requested grants for other subjects, those
+ * subjects are counted and admitted separately, under the cause "by:PERSON".
  *
  * All state is in objects, whose values are lapse.disk.v1.MoversWork:
  *
@@ -40,7 +41,8 @@
 #include "store/policy/basis.h"
 
 #define ADMITTED slice_str("admit")
-#define MOVED slice_str("moved") /* Admitted for any cause. */
+/* Marks a person whose grants may be revoked without confirmation, whatever the cause. */
+#define MOVED slice_str("moved")
 #define SPARED slice_str("spared")
 #define CONFIRMED slice_str("confirmed")
 
@@ -52,12 +54,12 @@
 _Static_assert(sizeof "spared" + LIMIT_PRINCIPAL + 1 + LIMIT_HOLD_NAME <= LIMIT_OBJECT_NAME,
                "the name must fit in an object name");
 
-/* One slice of work. */
+/* The state of one bounded step of re-evaluating grants. */
 struct run {
     struct apply *apply;
     struct movers_work work;
     uint64_t round;
-    struct slice person; /* The person whose round this is; empty in a round over all grants. */
+    struct slice person; /* The person whose grants are re-evaluated; empty if all grants are. */
     uint32_t events_max; /* Limit on the command's number of events. */
     uint32_t barriers;   /* Number of barriers opened so far. */
     uint32_t judged;     /* Number of grants evaluated so far. */
@@ -101,7 +103,8 @@ static void revoke_confirmed(struct apply *apply, uint32_t slot, const struct gr
     apply->barrier.id = 0;
 }
 
-/* Lists the grant's person under its cause, until the last of the person's affected grants has expired. */
+/* Records the grant's person as affected by the cause of the loss, until the last of the person's affected grants has
+ * expired. */
 static void list_in_hold(struct run *run, const struct grant *grant, const struct basis_loss *loss)
 {
     struct store *store = run->apply->store;
@@ -114,7 +117,7 @@ static void list_in_hold(struct run *run, const struct grant *grant, const struc
     else if (store->objects.kinds[OBJECT_HELD].n >= LIMIT_HELD ||
              holds_people(store, cause, NULL) >= LIMIT_MOVERS_LISTED)
         return;
-    if (person.round > run->round) /* A later round for this person has already counted them. */
+    if (person.round > run->round) /* A later re-evaluation of this person's grants has already counted them. */
         return;
     if (was == NULL || person.round < run->round)
         person = (struct held_person){.person = loss->person,
@@ -129,7 +132,8 @@ static void list_in_hold(struct run *run, const struct grant *grant, const struc
     holds_put_person(run->apply, cause, &person, due_ms);
 }
 
-/* Returns true if a dismissed hold exempts the grant, and records that the exemption is still needed. */
+/* Returns true if the grant is exempt because an operator dismissed its mass revocation, and records that the exemption
+ * is still needed. */
 static bool is_spared(struct run *run, const struct grant *grant, const struct basis_loss *loss)
 {
     struct store *store = run->apply->store;
@@ -145,8 +149,8 @@ static bool is_spared(struct run *run, const struct grant *grant, const struct b
     return true;
 }
 
-/* Revokes the grant if the hold for this loss was confirmed or its person was admitted. Returns true if it has revoked
- * the grant. */
+/* Revokes the grant if an operator has confirmed the mass revocation for this cause, or if the person's grants need no
+ * confirmation. Returns true if it has revoked the grant. */
 static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant *grant, const struct basis_loss *loss)
 {
     struct apply *apply = run->apply;
@@ -166,9 +170,10 @@ static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant
     return true;
 }
 
-/* A broker is one person, but requests access for many subjects. Those subjects are counted under a separate cause.
- * Otherwise a requester could keep their own grant, or put the grants of others on hold, by requesting grants for fake
- * subjects. That cause outlasts the one-hour admission. */
+/* One requester, such as a broker service, may request access for many subjects. Those subjects are counted under the
+ * separate cause "by:REQUESTER". Otherwise a requester could keep their own grant, or make the revocation of other
+ * people's grants wait for an operator, by requesting grants for fake subjects. The separate cause still applies after
+ * the hour in which the requester's own grants may be revoked without confirmation. */
 static void pass_to_subject(const struct store *store, const struct grant *grant, struct basis_loss *loss)
 {
     struct basis_loss passed;
@@ -183,7 +188,8 @@ static void pass_to_subject(const struct store *store, const struct grant *grant
         *loss = passed;
 }
 
-/* Evaluates one grant. Each loss counts separately, so a held or dismissed loss does not hide another. */
+/* Evaluates one grant. Each lost permission counts separately, so one whose revocation awaits confirmation or was
+ * dismissed does not hide another. */
 static void evaluate_grant(struct run *run, uint32_t slot)
 {
     const struct store *store = run->apply->store;
@@ -210,7 +216,7 @@ static void evaluate_grant(struct run *run, uint32_t slot)
         list_in_hold(run, &grant, &losses[i]);
 }
 
-/* Returns the slice's work so far, in units of simple grants. */
+/* Returns the work done so far in this step. One unit is the cost of evaluating a simple grant. */
 static uint32_t work_done(const struct run *run)
 {
     return run->judged + run->cost.rules / RULES_PER_GRANT + run->cost.eligibilities / ELIGIBILITIES_PER_GRANT;
@@ -238,7 +244,8 @@ static const char *describe_cause(struct slice cause)
     return "they no longer have any groups; check the issuer's groups claim and their accounts";
 }
 
-/* Admits or holds the people who are listed under one cause. Returns true if any person was admitted. */
+/* Decides for the people affected by one cause whether their grants are revoked now, or wait for an operator's
+ * confirmation. Returns true if any person's grants may be revoked now. */
 static bool settle_cause(struct run *run, struct slice cause)
 {
     struct apply *apply = run->apply;
@@ -277,14 +284,15 @@ static bool settle_cause(struct run *run, struct slice cause)
     return n > 0;
 }
 
-/* Returns true if any person was admitted. Their grants are then revoked in another round. */
+/* Returns true if the grants of any person may now be revoked without confirmation. Another round of re-evaluation then
+ * revokes them. */
 static bool settle_round(struct run *run)
 {
     struct store *store = run->apply->store;
     struct mover_name buf;
     struct movers_work spared;
     bool admitted = false;
-    /* A person who has regained their basis is no longer exempt, so the next loss counts. */
+    /* A person who has regained the lost permission is no longer exempt from revocation, so losing it again counts. */
     const struct slice word = run->person.len == 0 ? SPARED : movers_name(&buf, SPARED, run->person, (struct slice){0});
     uint32_t first, n = holds_range(store, OBJECT_MOVER, word, &first);
     while (n-- > 0)
@@ -312,7 +320,8 @@ static void emit_confirmation(struct apply *apply, enum store_event_type type, s
     events_emit(apply, &(struct store_event){.type = type, .bulk_revocation = &revocation});
 }
 
-/* A confirmation is completed by the first full round that started after it. */
+/* Completes the confirmed mass revocations. Each is completed by the first re-evaluation of all grants that started
+ * after its confirmation. */
 static void finish_confirmed(struct run *run)
 {
     struct apply *apply = run->apply;
@@ -332,8 +341,9 @@ static void finish_confirmed(struct run *run)
 
 /* --- Rounds ------------------------------------------------------------------------------------------------------- */
 
-/* Runs the round of one person. Returns false if the slice has reached its limit of revocations, and the round then
- * restarts with the next slice. Work that is too large for one slice is left to a round over all grants. */
+/* Re-evaluates the grants of one person. Returns false if this step has reached its limit of revocations; the next step
+ * then starts again. If the person has too many grants for one step, a re-evaluation of all grants is requested
+ * instead. */
 static bool run_person_round(struct run *run)
 {
     const struct store *store = run->apply->store;
@@ -369,7 +379,7 @@ static uint32_t first_unexamined(const struct store *store, const struct index_l
     return slot;
 }
 
-/* Continues the round over all grants. Returns true when it has examined all grants that existed at its start. */
+/* Continues the re-evaluation of all grants. Returns true when it has examined all grants that existed at its start. */
 static bool run_full_round(struct run *run, uint32_t count)
 {
     struct store *store = run->apply->store;
@@ -402,7 +412,7 @@ void movers_advance(struct apply *apply, uint32_t count)
     if (!store->movers.has_work)
         return;
     (void)movers_get(store, MOVERS_WORK, work);
-    /* Process a queued person first, who must not wait for a round over a million grants. */
+    /* Process a queued person first, so that their revocation does not wait for a scan of up to a million grants. */
     if (holds_range(store, OBJECT_MOVER, MOVERS_QUEUED, &first) > 0) {
         const struct slice name = object_at(&store->objects, OBJECT_MOVER, first)->name;
         run.person = name_after(name, MOVERS_QUEUED);
@@ -415,7 +425,7 @@ void movers_advance(struct apply *apply, uint32_t count)
     }
     run.person = (struct slice){0};
     run.round = work->walk;
-    /* The barrier of a confirmation also waits for the tasks that have lost their roots. */
+    /* The barrier of a confirmed mass revocation also waits for the tasks that the revoked grants had started. */
     if (work->walk != 0 && run_full_round(&run, count) &&
         (movers_confirmed(store, 0) == 0 || tasks_end_stopped(apply, count))) {
         finish_confirmed(&run);
@@ -466,7 +476,7 @@ static lapse_result check_hold(struct apply *apply, const struct hold *hold)
     return lapse_ok();
 }
 
-/* The operator has seen all people affected so far, so the count for this cause restarts. */
+/* The operator has seen all people affected so far, so the hourly count of people affected by this cause restarts. */
 static void confirm_movers(struct apply *apply, struct slice hold)
 {
     struct store *store = apply->store;
@@ -485,7 +495,7 @@ static void confirm_movers(struct apply *apply, struct slice hold)
     movers_request_round(store);
 }
 
-/* Only the listed people are exempted, and only their current grants. */
+/* A dismissal exempts only the current grants of the people that the pending mass revocation lists. */
 static void dismiss_movers(struct apply *apply, struct slice hold)
 {
     struct store *store = apply->store;

@@ -44,7 +44,7 @@ static void store_client(struct apply *apply, struct scim_client *scim_client)
                                      scim_client->removed ? apply->now_ms : 0});
 }
 
-/* A token identifies its client, so two clients cannot share one. */
+/* A token identifies its client, so two clients cannot share a token. */
 static lapse_result check_token(struct apply *apply, struct slice sha256)
 {
     const struct object *object;

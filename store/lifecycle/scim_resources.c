@@ -1,5 +1,5 @@
-/* The users and groups of SCIM clients, and the effects of their changes. They are stored so that any node can respond
- * to a client. They never grant access. Only changes have an effect, so a client may repeat a request:
+/* The users and groups of SCIM clients, and the effects of their changes. Users and groups are stored so that any node
+ * can respond to a client, and never grant access. Only changes have an effect, so a client may repeat a request:
  *
  *   a user becomes inactive, or is deleted    the account whose ID is its externalId is disabled
  *   an inactive user gets another externalId  that account is disabled too
@@ -64,7 +64,8 @@ static void change_keys(struct store *store, const struct scim_resource_path *pa
     }
 }
 
-/* Returns the name of the key whose value lists a group's former names, latest first, each followed by a newline. */
+/* Returns the name of the OBJECT_SCIM_KEY whose value lists a group's former names, latest first, each followed by a
+ * newline. */
 static struct slice former_key(const struct scim_resource_path *group, char name_buf[SCIM_NAME_SIZE])
 {
     return scim_member_name(group->scim_client, slice_str("was"), group->id, name_buf);
@@ -136,10 +137,11 @@ static bool is_inactive_anywhere(const struct store *store, struct slice issuer,
 struct change {
     struct scim_client client;
     struct scim_resource_path path;
-    struct scim_resource was; /* Its revision is 0 if the resource is new. */
+    struct scim_resource was; /* The stored user or group; its revision is 0 if it is new. */
 };
 
-/* A SCIM client may use no more slots than it leaves free for the other clients. */
+/* Enforces a fair share: a SCIM client may store no more objects of this kind than remain available to the other
+ * clients. */
 static lapse_result check_share(struct apply *apply, const struct change *change, enum object_kind kind, uint32_t more)
 {
     const struct store *store = apply->store;
@@ -245,7 +247,7 @@ static lapse_result put_resource(struct apply *apply, const struct change *chang
     if (disables_former)
         leavers_disable(apply, &change->client, was->external_id, was->external_name);
     const struct object object = encode_resource(store, now);
-    objects_write(store, &object); /* This invalidates `was`. */
+    objects_write(store, &object); /* Writing the object invalidates the slices of `was`. */
     if (disables)
         leavers_disable(apply, &change->client, now->external_id, now->external_name);
     if (enables && !is_inactive_anywhere(store, change->client.issuer, now->external_id))
@@ -295,7 +297,8 @@ static void leave_group(struct apply *apply, const struct change *change, const 
     } while (next_name(&former, &name));
 }
 
-/* A member that the client has never created is skipped, because rejecting it would also lose the other members. */
+/* A member that the client has never created is skipped, because rejecting the command would also discard the changes
+ * to its other members. */
 static lapse_result change_members(struct apply *apply, const struct change *change)
 {
     struct store *store = apply->store;

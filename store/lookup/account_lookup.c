@@ -76,14 +76,14 @@ struct person_names accounts_names(const struct store *store, struct slice princ
     return person;
 }
 
-/* Returns true if the issuer identified people by `sub` when this account was last confirmed. */
+/* Returns true if the issuer identified people by the claim `sub` when this account was last confirmed. */
 static bool is_known_by_sub(const struct account *account)
 {
     return account->sub.len == 0 && account->confirmed_ms != 0;
 }
 
-/* The issuer's document may now name another claim. The token's `sub` then links the old ID to the new one. An ID that
- * merely equals another account's `sub` does not match. */
+/* The issuer's configuration may now use another claim as the account ID. The token's `sub` claim then links the old ID
+ * to the new one. An ID that merely equals another account's `sub` does not match. */
 bool store_account_by(const struct store *store, const struct login *login, struct account *account)
 {
     const struct object *object = accounts_find(store, login->issuer, login->issuer_subject);

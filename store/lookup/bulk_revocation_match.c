@@ -1,6 +1,6 @@
 /* Determines which grants a bulk revocation covers. The result for a live grant must be the same at any time after the
- * bulk revocation's revision. It therefore depends only on the request, which is immutable, and on data that has a
- * revision. The cheapest comparisons come first, because a collecting slice examines 25,000 grants. */
+ * bulk revocation's revision. The result therefore depends only on the request, which is immutable, and on data that
+ * has a revision. The cheapest comparisons come first, because one step of a full scan examines 25,000 grants. */
 #include "store/lookup/bulk_revocation_match.h"
 
 #include "store/lookup/grant_filter.h"
@@ -11,7 +11,8 @@ static bool string_matches(string_id wanted, string_id string)
     return wanted == 0 || wanted == string;
 }
 
-/* Returns the state that the grant had at `revision`. It is live now, so it was live then. */
+/* Returns the state that the grant had at `revision`. The grant is live now, so it cannot have been in a final state at
+ * that revision. */
 static enum grant_state state_then(const struct record *record, uint64_t revision)
 {
     uint64_t approved = u48_get(record->approved_revision), activated = u48_get(record->activated_revision);
@@ -71,7 +72,8 @@ static bool has_label(const struct grant *terms, struct slice text)
     return false;
 }
 
-/* The labels, the binding and the policy version are among the shared parameters, and must be decoded. */
+/* The labels, the binding and the policy version are stored in the record's encoded `shared` string, which must be
+ * decoded to compare them. */
 static bool terms_match(const struct store *store, const struct bulk_revocation_entry *bulk_revocation, uint32_t slot)
 {
     struct grant terms;

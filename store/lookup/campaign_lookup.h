@@ -1,4 +1,4 @@
-/* Determines the effect of recertification campaigns on eligibilities and role bindings. */
+/* Determines the effect of recertification campaigns on eligibilities and role assignments. */
 #ifndef LAPSE_STORE_LOOKUP_CAMPAIGN_LOOKUP_H
 #define LAPSE_STORE_LOOKUP_CAMPAIGN_LOOKUP_H
 

@@ -7,7 +7,7 @@
 
 /* The kind of key under which an eligibility is indexed. */
 enum key_kind {
-    KEY_MEMBER, /* The whole member. */
+    KEY_MEMBER, /* The key is a member's full name. */
     KEY_PREFIX  /* A prefix without its asterisk. */
 };
 
@@ -25,7 +25,7 @@ struct entry {
 struct eligibility_index {
     struct item_pool entries;
     struct table table;
-    /* Number of prefixes of each length. */
+    /* The number of indexed name prefixes of each length. */
     uint32_t lengths[LIMIT_PRINCIPAL + 1];
     struct campaign_progress progress;
     uint64_t seed;

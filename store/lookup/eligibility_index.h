@@ -13,8 +13,8 @@
 /* The callback of eligibility_each_of(). It must not change the store. */
 typedef void (*eligibility_visit)(void *arg, const struct object *object, const struct eligibility *eligibility);
 
-/* The position of the scan that completes a campaign. It is a cache, not replicated state. All eligibilities from
- * `name` on have been examined. */
+/* The position of the scan that completes a campaign. The position is a cache, not replicated state. All eligibilities
+ * from `name` on have been examined. */
 struct campaign_progress {
     uint64_t revision; /* The campaign's revision. */
     uint32_t len;      /* Length of `name`; 0 before the scan starts. */
@@ -33,8 +33,8 @@ void eligibility_index_add(struct store *store, const struct object *object);
 void eligibility_index_remove(struct store *store, const struct object *object);
 /* Returns the store's scan position, which the caller may update. */
 struct campaign_progress *eligibility_index_progress(struct store *store);
-/* Calls `visit` for each eligibility whose member matches the principal. The order differs between nodes, so the
- * result must not depend on it. */
+/* Calls `visit` for each eligibility whose member matches the principal. The order differs between nodes, so the result
+ * must not depend on the order. */
 void eligibility_each_of(const struct store *store, struct slice principal, eligibility_visit visit, void *arg);
 
 #endif

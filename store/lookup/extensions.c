@@ -26,7 +26,7 @@ void extension_link(struct store *store, struct grant_id extends, uint32_t slot)
         parent_index_set_extension(store, previous, slot);
 }
 
-/* The recorded slot may hold another grant by now. */
+/* The recorded slot may have been reused for another grant, so check that its grant still extends this one. */
 uint32_t extension_next(const struct store *store, uint32_t slot)
 {
     uint32_t next = parent_index_extension(store, slot);

@@ -5,10 +5,10 @@
  *   next extension            [=================]
  *                 ^ access_started_ms of all three
  *
- * An extension is approved while its predecessor is active. It has the same subject, resource and actions, and a
- * later deadline. Policies treat such a series as one access: the maximum duration counts from its start, and the
- * limit on concurrent grants counts it once. Revoking or completing one grant affects the whole series, but each
- * grant expires separately. */
+ * An extension is approved while its predecessor is active. It has the same subject, resource and actions, and a later
+ * deadline. Policies treat a grant and its extensions (a series) as one access: the maximum duration counts from its
+ * start, and the limit on concurrent grants counts it once. Revoking or completing one grant affects the whole series,
+ * but each grant expires separately. */
 #ifndef LAPSE_STORE_LOOKUP_EXTENSIONS_H
 #define LAPSE_STORE_LOOKUP_EXTENSIONS_H
 
@@ -21,8 +21,8 @@ void extension_link(struct store *store, struct grant_id extends, uint32_t slot)
 /* Returns the slot of the latest request to extend the grant in `slot`, in any state, or 0 if there is none in the
  * store. */
 uint32_t extension_next(const struct store *store, uint32_t slot);
-/* Writes the slots of the other live grants of the series, including pending requests, to `others`. Returns their
- * number. */
+/* Writes the slots of the other live grants in the same series of extensions, including pending requests, to `others`.
+ * Returns their number. */
 uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t others[LIMIT_EXTENSIONS]);
 /* Completes a request for an extension with the parameters of the grant that it extends. Returns NOT_FOUND,
  * PERMISSION_DENIED, FAILED_PRECONDITION or OUT_OF_RANGE if the caller cannot extend that grant for the requested

@@ -1,11 +1,11 @@
-/* The effective state of a grant, which may be ahead of its stored state. */
+/* The effective state of a grant, which reflects deadlines and revocations that its stored state does not show yet. */
 #ifndef LAPSE_STORE_LOOKUP_GRANT_STATE_H
 #define LAPSE_STORE_LOOKUP_GRANT_STATE_H
 
 #include "store/state/internal.h"
 
-/* Returns FAILED_PRECONDITION for a command that the grant's state does not allow. The message gives the state, its
- * start time and the next step. */
+/* Returns FAILED_PRECONDITION for a command that the grant's state does not allow. The message gives the state, the
+ * time at which the grant entered it, and the next step. */
 lapse_result transitions_wrong_state(const struct store *store, int command, uint32_t slot, int64_t now_ms,
                                      struct lapse_error *error);
 /* Returns the state of the grant at `now_ms`, ignoring its ancestors and bulk revocations. */

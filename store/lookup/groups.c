@@ -7,8 +7,8 @@
  *   a workload, or a known certificate's name     none
  *   a person who has never logged in              unknown if people log in to this cluster; otherwise none
  *
- * Earlier groups from any of a person's accounts still count for deny rules. Otherwise people could choose their groups
- * by choosing the account that they log in with. */
+ * The groups that were last reported for any of a person's accounts still count for deny rules. Otherwise people could
+ * evade a deny rule by choosing the account that they log in with. */
 #include "store/lookup/groups.h"
 
 #include "proto/policy/issuer.h"
@@ -20,7 +20,7 @@
 
 /* --- Known groups ------------------------------------------------------------------------------------------------- */
 
-/* Reads the groups that an issuer last reported. Returns false if no issuer ever has. */
+/* Reads the groups that an issuer last reported. Returns false if no issuer has ever reported the person's groups. */
 static bool last_groups(const struct store *store, struct slice name, struct login *buf, struct groups *groups)
 {
     struct account account;
@@ -50,7 +50,8 @@ bool groups_remove(struct slice *groups, uint32_t *n, struct slice group)
 }
 
 /* Adds the missing groups of all of the person's accounts. With `with_left`, also adds the groups that the person has
- * left only according to a SCIM client. If they do not fit, the person is treated as possibly in any group. */
+ * left only according to a SCIM client. If the groups do not fit in `buf`, the person is treated as possibly in any
+ * group. */
 static void add_past(const struct store *store, struct slice name, bool with_left, struct login *buf,
                      struct groups *groups)
 {
@@ -174,7 +175,7 @@ struct naming {
     bool *named;
 };
 
-/* For a prefix, marking one matching group is sufficient. */
+/* Marks the groups that the pattern matches. If the pattern is a prefix, marking one matching group is sufficient. */
 static void name_groups(void *arg, struct slice pattern)
 {
     struct naming *naming = arg;

@@ -1,4 +1,5 @@
-/* Finds holds and the people in them. store/lifecycle/holds.h describes holds. */
+/* Finds holds (mass revocations that wait for an operator) and the people that they affect. store/lifecycle/holds.h
+ * describes holds. */
 #ifndef LAPSE_STORE_LOOKUP_HOLD_LOOKUP_H
 #define LAPSE_STORE_LOOKUP_HOLD_LOOKUP_H
 
@@ -11,7 +12,7 @@ struct slice holds_join(struct slice first, struct slice second, char buf[LIMIT_
 uint32_t holds_range(const struct store *store, enum object_kind kind, struct slice word, uint32_t *first);
 /* Returns the part of `name` before the first space. */
 struct slice holds_first_word(struct slice name);
-/* Returns the number of people in the hold. Sets `*first`, unless it is NULL, to the position of their first
+/* Returns the number of people in the hold. Sets `*first`, unless it is NULL, to the position of the hold's first
  * OBJECT_HELD. */
 uint32_t holds_people(const struct store *store, struct slice hold, uint32_t *first);
 /* Returns the person's entry in the hold, or NULL. */

@@ -47,7 +47,7 @@ bool leavers_name_is_free(const struct store *store, const struct leaver *leaver
     return true;
 }
 
-/* A leaver that is not returning takes precedence. */
+/* If the person has several leaver objects, one that the SCIM client has not enabled again takes precedence. */
 const struct object *leavers_of(const struct store *store, struct slice person)
 {
     const struct object *found = NULL, *key;

@@ -1,5 +1,5 @@
 /* Determines whether a SCIM client has disabled a person. store/lifecycle/leavers.c describes the states of a leaver
- * and the keys that index leavers. */
+ * and the index entries (keys) for leavers. */
 #ifndef LAPSE_STORE_LOOKUP_LEAVER_LOOKUP_H
 #define LAPSE_STORE_LOOKUP_LEAVER_LOOKUP_H
 
@@ -8,7 +8,7 @@
 
 /* Number of hexadecimal digits of a revision in a key. */
 #define LEAVER_REVISION_DIGITS 16
-/* The name in the key which states that all people of a confirmed hold are recorded. */
+/* The placeholder name in the index entry that marks the list of people of a confirmed mass disabling as complete. */
 #define LEAVER_ALL_RECORDED slice_str("*")
 
 /* The actor that revokes a leaver's grants and locks the person. The reason names the SCIM client. */
@@ -16,13 +16,13 @@
 
 /* Decodes a stored leaver. */
 struct leaver leavers_read(const struct object *object);
-/* Writes the key "MARK OWNER REST" to `buf` and returns it. With an empty `rest`, the result is the prefix of all
- * such keys of the owner. */
+/* Writes the name "MARK OWNER REST" of an index entry to `buf` and returns it. MARK is the character that identifies
+ * the index. With an empty `rest`, the result is the prefix of all of the owner's entries in that index. */
 struct slice leavers_key_name(char mark, struct slice owner, const char *rest, char buf[LIMIT_OBJECT_NAME]);
-/* Writes the key "MARK SENDER REVISION" to `buf` and returns it. */
+/* Writes the name "MARK CLIENT REVISION" of an index entry to `buf` and returns it. */
 struct slice leavers_key_at_revision(char mark, struct slice client, uint64_t revision, char buf[LIMIT_OBJECT_NAME]);
-/* Returns true if the leaver is retired and all of the person's earlier accounts are removed. Another person may
- * then use the name. */
+/* Returns true if the leaver's retention period is over and all of the person's earlier accounts are removed. Another
+ * person may then use the name. */
 bool leavers_name_is_free(const struct store *store, const struct leaver *leaver);
 /* Returns the leaver that disables the person with this primary name, or NULL. */
 const struct object *leavers_of(const struct store *store, struct slice person);
@@ -30,8 +30,8 @@ const struct object *leavers_of(const struct store *store, struct slice person);
 bool leavers_is_disabled(const struct store *store, struct slice name);
 /* Returns an error with this code that names the disabled person and the next step. */
 lapse_result leavers_refuse(const struct object *leaver, enum lapse_code code, struct lapse_error *error);
-/* Returns true if the confirmed hold with this barrier has disabled the person with this name, or may have. Later
- * changes of leavers and accounts do not affect the result. */
+/* Returns true if the confirmed mass disabling with this barrier has, or may have, disabled the person with this name.
+ * Later changes of leavers and accounts do not affect the result. */
 bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct slice name);
 /* Writes the reason for the leaver's revocations and lock to `buf`, and returns it. */
 struct slice leavers_reason(const struct leaver *leaver, char buf[LIMIT_REASON]);

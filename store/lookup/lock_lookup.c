@@ -15,7 +15,7 @@ struct lock locks_read(const struct object *object)
 const struct object *locks_find(const struct store *store, enum lock_kind kind, struct slice target, int64_t now_ms)
 {
     char name[LOCK_NAME_SIZE];
-    if (target.len > LIMIT_RESOURCE) /* A path may be longer than any target of a lock. */
+    if (target.len > LIMIT_RESOURCE) /* A path may be longer than any lock's target, and then has no lock of its own. */
         return NULL;
     const struct object *object = object_find(&store->objects, OBJECT_LOCK, lock_name(kind, target, name));
     if (object == NULL)
@@ -29,7 +29,8 @@ const struct object *locks_of_principal(const struct store *store, struct slice 
     if ((store->locked_subjects == 0 && store->objects.kinds[OBJECT_LEAVER].n == 0) || principal.len == 0 ||
         principal.len > LIMIT_PRINCIPAL)
         return NULL;
-    /* The principal's own lock comes first, because an error message names the lock that is returned. */
+    /* Check the lock on this exact name before those on the person's other names, because an error message names the
+     * returned lock. */
     const struct object *lock = locks_find(store, LOCK_SUBJECT, principal, now_ms);
     if (lock != NULL)
         return lock;

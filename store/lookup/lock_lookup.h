@@ -18,7 +18,7 @@ const struct object *locks_of_resource(const struct store *store, struct slice r
 const struct object *locks_of_point(const struct store *store, struct slice id, int64_t now_ms);
 /* Returns the lock on the login with this key at `now_ms`, or NULL. */
 const struct object *locks_of_login(const struct store *store, struct slice key, int64_t now_ms);
-/* Returns true if a lock denies the query at `now_ms`, or if the cluster is closed. */
+/* Returns true if a lock denies the query at `now_ms`, or if the cluster has not been opened after a restore. */
 bool locks_deny(const struct store *store, const struct grant_query *query, int64_t now_ms);
 /* Returns an error with this code that gives the lock's target and reason. */
 lapse_result locks_refuse(const struct object *lock, enum lapse_code code, struct lapse_error *error);

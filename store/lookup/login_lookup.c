@@ -103,8 +103,8 @@ bool logins_by(const struct store *store, struct slice issuer)
     return false;
 }
 
-/* Collects the principals in the command that must be a person or a workload, unlike patterns, which may name
- * groups. */
+/* Collects the names in the command that must be a person or a workload. Patterns, which may also name groups, are not
+ * collected. */
 static uint32_t persons_of(const struct command *command, struct slice names[5])
 {
     const struct store_filter *filter;
@@ -158,8 +158,8 @@ lapse_result logins_permit(struct apply *apply)
                : lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, LOGIN_HAS_ENDED);
 }
 
-/* After the issuer's document has switched to another claim, a login that has not been renewed has the account's `sub`
- * as its ID. */
+/* After the issuer was configured to use another claim as the account ID, a login that has not been renewed still has
+ * the account's `sub` as its ID. */
 bool login_is_by(const struct login *login, const struct account *account)
 {
     return slice_equal(login->issuer, account->issuer) &&

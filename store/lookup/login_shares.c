@@ -148,13 +148,13 @@ void login_shares_lock(struct store *store, const struct lock *lock, bool locked
     uint32_t item;
     int len = snprintf(name, sizeof name, "%.*s %.*s", (int)lock->subject.len, lock->subject.data,
                        (int)lock->target.len, lock->target.data);
-    if (len > LOGIN_NAME_SIZE) /* No login has such a name. */
+    if (len > LOGIN_NAME_SIZE) /* The name is too long to belong to a login. */
         return;
     const struct object *object = object_find(&store->objects, OBJECT_LOGIN, slice_of(name, (size_t)len));
     if (object == NULL)
         return;
     const struct login login = logins_read(object);
-    /* A restore indexes locks before logins, which are not counted yet. */
+    /* Skip the update if the login is not counted yet, because a restore indexes locks before logins. */
     if (object->due_ms == login.until_ms &&
         find_share(store, share_name(&login, (struct slice){0}, share), &item) != NULL)
         adjust_shares(store, &login, locked ? -1 : 1, 0);
@@ -171,8 +171,8 @@ static lapse_result fail_quota_exhausted(const struct login *login, struct slice
                       SHOWN(login->issuer), n, group.len > 0 ? " of " : "", SHOWN(group));
 }
 
-/* An issuer may add a login only while it has fewer logins than there are free slots. Likewise, a group must have fewer
- * logins than its issuer may still add. */
+/* Enforces fair shares. An issuer may add a login only while it has fewer logins than the cluster's login table has
+ * free slots. A group of workloads may add a login only while it has fewer logins than its issuer may still add. */
 lapse_result login_shares_check(const struct store *store, const struct login *login, struct lapse_error *error)
 {
     static const struct share none;

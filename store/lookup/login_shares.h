@@ -1,9 +1,10 @@
-/* Login quotas for each issuer, and for each group of workloads of an issuer. A tenant that can issue any number of
- * tokens, such as a Kubernetes namespace, can therefore exhaust only its own quota. The counts are derived from the
- * login objects.
+/* Login quotas for each issuer, and for each group of an issuer's workloads whose names differ only in the last
+ * segment. A tenant that can issue any number of tokens, such as a Kubernetes namespace, can therefore exhaust only its
+ * own quota. The counts are derived from the login objects.
  *
  *   spiffe://example.org/k8s/shop/web    issuer kubernetes, group spiffe://example.org/k8s/shop
- *   user:dev1                            issuer corp; each person has a separate limit */
+ *   user:dev1                            issuer corp; each person has a separate limit
+ */
 #ifndef LAPSE_STORE_LOOKUP_LOGIN_SHARES_H
 #define LAPSE_STORE_LOOKUP_LOGIN_SHARES_H
 

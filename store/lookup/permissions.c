@@ -47,7 +47,8 @@ static bool guards_grant(const struct store *store, struct slice principal, uint
            roles_guard_some(&store->roles, principal, store_string(store, store_record(store, slot)->resource));
 }
 
-/* Computes only the bits in `requested`. `temporary` contains roles in addition to the caller's standing roles. */
+/* Returns which of the bits of enum authority in `requested` the caller has. `temporary` contains the roles from
+ * grants, which count in addition to the caller's assigned roles. */
 static uint32_t compute_permissions(const struct store *store, uint32_t requested, const struct command *command,
                                     uint32_t slot, uint32_t temporary)
 {

@@ -9,7 +9,7 @@
  * command without a grant. */
 lapse_result transitions_permit(const struct store *store, const struct transition *transition,
                                 const struct command *command, uint32_t slot, struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns PERMISSION_DENIED if the caller may not learn that the grant's state rules out the command. Unlike in
+/* Returns PERMISSION_DENIED if the caller may not receive an error that reveals the grant's state. Unlike in
  * transitions_permit(), the approver role is sufficient even for the grant's requester, subject or earlier approver. */
 lapse_result transitions_permit_to_know(const struct store *store, const struct transition *transition,
                                         const struct command *command, uint32_t slot,

@@ -1,4 +1,4 @@
-/* Finds registered enforcement points, and maintains the index of the owners of their IDs
+/* Finds registered enforcement points, and maintains the index of which principal owns each point ID
  * (store/enforcement/point_owners.h). */
 #ifndef LAPSE_STORE_LOOKUP_POINT_LOOKUP_H
 #define LAPSE_STORE_LOOKUP_POINT_LOOKUP_H
@@ -22,7 +22,7 @@ void point_owner_index_add(struct store *store, const struct object *owner);
 void point_owner_index_remove(struct store *store, const struct object *owner);
 /* Updates the index after an instance with this ID was registered or removed. */
 void point_owner_follow(struct store *store, struct slice id);
-/* Returns true if the member of a role binding owns enforcement points and each has a catalog. Points that are not
+/* Returns true if the principal or prefix `member` owns enforcement points and each has a catalog. Points that are not
  * registered at present count, too. */
 bool point_owners_have_catalogs(const struct store *store, struct slice member);
 

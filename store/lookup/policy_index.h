@@ -10,7 +10,8 @@ struct policy_index {
     struct policy **policies; /* Sorted by priority, then by name. */
     uint32_t n, capacity;
     uint32_t n_rules;
-    struct buf joined; /* Storage for the patterns of the last decision. */
+    /* Storage for the space-separated lists of approvers, reviewers and login methods of the last policy decision. */
+    struct buf joined;
 };
 
 /* Capacity of policy_index.joined. */
@@ -24,7 +25,7 @@ void policy_index_remove(struct store *store, const struct object *object);
 const struct policy *policies_find(const struct store *store, struct slice name);
 /* Returns the version of the policy, or 0 if it does not exist. */
 uint64_t policies_version(const struct store *store, struct slice name);
-/* Returns true if the policy was replaced after that revision, or does not exist. */
+/* Returns true if the policy was replaced after `revision`, or does not exist. */
 bool policies_changed_since(const struct store *store, struct slice name, uint64_t revision);
 /* Visits each resource that a rule names. */
 void policies_each_resource(const struct store *store, store_name_cb visit, void *arg);

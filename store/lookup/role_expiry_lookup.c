@@ -48,22 +48,22 @@ static bool is_dependable_operator(const struct store *store, struct slice membe
            !principal_is_group(member) && locks_of_principal(store, member, now_ms) == NULL;
 }
 
-/* Returns true if the dependable operator `name` can replace `member`, whose binding would expire without any
- * operator's decision. */
+/* Returns true if the operator `name` can replace `member`, whose role assignment is about to expire automatically. */
 static bool can_take_over(const struct store *store, struct slice name, struct slice member, int64_t now_ms)
 {
     const struct object *account = NULL, *expiry = role_expiries_find(store, name);
     if (expiry != NULL &&
         (role_expiries_read(expiry).kept_until_ms != 0 || role_expiries_is_due(store, expiry, now_ms)))
         return false;
-    /* An offline certificate is for when no login is possible, so only another offline certificate can replace it. */
+    /* An offline certificate is needed when no login is possible, so only an operator who also has one can replace its
+     * holder. */
     if (roles_certificate_expires_ms(&store->roles, member) > now_ms &&
         roles_certificate_expires_ms(&store->roles, name) <= now_ms)
         return false;
-    /* A workload, such as a backup job, does not certify people's roles. */
+    /* A workload, such as a backup job, cannot replace a human operator, because it does not renew people's roles. */
     if (principal_is_person(member) && !principal_is_person(name))
         return false;
-    /* A SCIM client has reported that the person has left, although the person is not disabled yet. */
+    /* A person whom a SCIM client has reported as a leaver cannot replace an operator, even if not yet disabled. */
     while ((account = accounts_index_next(store, accounts_person(store, name), account)) != NULL)
         if (object_find(&store->objects, OBJECT_LEAVER, account->name) != NULL)
             return false;

@@ -1,10 +1,11 @@
 /* Role grants give the role approver, operator or auditor for a few hours, through a grant on lapse/roles/NAME.
  *
- * The policy engine decides which requests become such grants (proto/policy/policy_decide.c). The live ones are listed
- * here by subject. Looking up a principal's roles therefore costs one comparison if there are none, and a binary search
- * otherwise. The role itself is not stored: it applies exactly while the grant allows access.
+ * The policy engine decides which requests become such grants (proto/policy/policy_decide.c). This file keeps a list of
+ * the live role grants, sorted by subject. Looking up a principal's roles therefore costs one comparison if that list
+ * is empty, and a binary search otherwise. The role itself is not stored: it applies exactly while the grant allows
+ * access.
  *
- * The holder of a role grant may do routine work, but nothing that determines who has admin roles later.
+ * The holder of a role grant may run routine commands, but no command that determines who has admin roles later.
  * role_grants_permit() lists the allowed commands, so a new command is denied until it is added there. */
 #include "store/lookup/role_grants.h"
 
@@ -29,7 +30,7 @@ static struct slice subject_at(const struct store *store, uint32_t i)
     return store_string(store, store_record(store, store->role_grants.slots[i])->subject);
 }
 
-/* Returns the position of the first grant whose subject is not less than this one. */
+/* Returns the position of the first grant whose subject is not less than `subject`. */
 static uint32_t first_of(const struct store *store, struct slice subject)
 {
     uint32_t low = 0, high = store->role_grants.n;
@@ -114,7 +115,8 @@ uint32_t role_grants_roles(const struct store *store, struct slice principal, in
 
 /* --- Restrictions on holders of role grants ----------------------------------------------------------------------- */
 
-/* Returns the roles that are bound to exactly one of the person's names. An offboarding removes these. */
+/* Returns the roles that are assigned directly to any of the person's names, not through a group or prefix. An
+ * offboarding removes these roles. */
 static uint32_t own_roles_of(const struct store *store, struct slice name)
 {
     const struct slice person = accounts_person(store, name);
@@ -136,7 +138,8 @@ static bool has_role_grant(const struct store *store, struct slice name)
     return has;
 }
 
-/* Returns the standing admin roles of all of the person's names and last known groups, even if the person is locked. */
+/* Returns the long-term admin roles of all of the person's names and last known groups, even if the person is
+ * locked. */
 static uint32_t standing_admin_roles_of(const struct store *store, struct slice name)
 {
     const struct slice person = accounts_person(store, name);
@@ -163,8 +166,8 @@ static bool lock_blocks_admin_role(const struct store *store, struct slice name)
     return lock.kind == LOCK_RESOURCE && admin_roles_overlap(lock.target);
 }
 
-/* Returns true if the policy affects admin roles. A deny rule for a wider pattern may be what denies a person those
- * roles. */
+/* Returns true if the policy affects admin roles. A deny rule counts even if its resource pattern merely overlaps a
+ * role's resource, because it can deny requests for that role. */
 static bool affects_admin_roles(const struct policy *policy)
 {
     bool decides = false;
@@ -196,8 +199,9 @@ static bool has_rule(const struct policy *policy, const struct policy_rule *rule
     return false;
 }
 
-/* A policy outlasts its author's role grant. It is unknown whether one of its patterns matches the author, so any
- * access that it newly allows must require a second person. */
+/* A policy stays in force after the temporary operator role of its author has expired. The store cannot determine
+ * whether a pattern of the policy matches the author, so any access that the policy newly allows must require a second
+ * person's approval. */
 static const char *find_obstacle_in_policy(const struct store *store, const struct command *command)
 {
     struct policy *policy = NULL, *was = NULL;
@@ -260,7 +264,8 @@ static const char *find_obstacle_in_eligibility(const struct store *store, const
 #define LIFTS_LOCK "lift or change a lock that blocks a user's role"
 #define BLOCKS_OPERATOR "lock, offboard or log out a standing operator"
 
-/* Describes the part of the command that requires a standing role, or returns NULL. The command has been validated. */
+/* Describes the part of the command that requires an assigned role instead of a role from a grant, or returns NULL. The
+ * command has been validated. */
 static const char *find_obstacle(const struct store *store, const struct command *command, uint32_t slot)
 {
     struct lock lock;
@@ -274,11 +279,12 @@ static const char *find_obstacle(const struct store *store, const struct command
     case COMMAND_TERMINATE_SESSION:
     case COMMAND_PREFER_LEADER:
     case COMMAND_RESOLVE_EXPOSURE:
-    case COMMAND_APPLY_CHANGES: /* Each item is checked separately. */
+    case COMMAND_APPLY_CHANGES: /* Each item of a change set is checked separately. */
         return NULL;
     case COMMAND_CLOSE_REVIEW:
         return reviews_role(store, command->close_review.grant) ? "review a break-glass grant of a role" : NULL;
-    case COMMAND_APPROVE: /* They may approve neither their own next role grant, nor that of their approver. */
+    case COMMAND_APPROVE:
+        /* The holder of a role grant may approve neither their own next role grant, nor that of their approver. */
         return role_of(store, slot) != 0 ? "approve a request for a role" : NULL;
     case COMMAND_SET_ROLES:
         return ((command->set_roles.roles | roles_bound(&store->roles, command->set_roles.member)) &

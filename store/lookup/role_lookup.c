@@ -1,11 +1,11 @@
-/* The functions of store.h and points.h that compute the effective roles of a principal from its bindings, groups, role
- * grants and locks. */
+/* The functions of store.h and points.h that compute the effective roles of a principal from its role assignments,
+ * groups, role grants and locks. */
 #include "base/check.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/role_expiry_lookup.h"
 #include "store/lookup/role_grants.h"
 
-/* The roles enforcer and prober are bound by name only, and are never obtained through a group. */
+/* The roles enforcer and prober are assigned by name only, and are never obtained through a group. */
 static uint32_t roles_of_groups(const struct store *store, const struct login *login)
 {
     uint32_t roles = 0;
@@ -14,7 +14,8 @@ static uint32_t roles_of_groups(const struct store *store, const struct login *l
     return roles & ~(uint32_t)(ROLE_ENFORCER | ROLE_PROBER);
 }
 
-/* Evaluates each binding separately, for the interval between a binding's expiry and the ADVANCE that removes it. */
+/* Evaluates each role assignment separately, so that one that has expired does not count before the command ADVANCE
+ * removes it. */
 static uint32_t admin_roles_in_force(const struct store *store, const struct principal *principal, int64_t now_ms)
 {
     uint32_t roles = 0;

@@ -7,16 +7,19 @@
 
 /* The callers that may use a transition. One matching bit is sufficient. */
 enum authority {
-    BY_CLUSTER = 1 << 0,         /* The leader itself, without a principal. */
-    BY_ROLE_REQUESTER = 1 << 1,  /* A principal with this role. */
-    BY_OTHER_APPROVER = 1 << 2,  /* An approver other than requester and subject, unless the rule allows that. */
-    BY_ENFORCER = 1 << 3,        /* A principal with this role. */
-    BY_OPERATOR = 1 << 4,        /* A principal with this role. */
-    BY_THE_REQUESTER = 1 << 5,   /* The principal with this relation to the grant. */
-    BY_THE_SUBJECT = 1 << 6,     /* The principal with this relation to the grant. */
-    BY_ITS_APPROVER = 1 << 7,    /* An approver of the grant. */
-    BY_ROLE_APPROVER = 1 << 8,   /* Any approver; sufficient for an error about the state, never for a decision. */
-    BY_PROBER = 1 << 9,          /* A principal with this role. */
+    BY_CLUSTER = 1 << 0,        /* The leader itself, without a principal. */
+    BY_ROLE_REQUESTER = 1 << 1, /* A principal with the role requester. */
+    /* An approver other than the requester and the subject, unless the rule allows self-approval. */
+    BY_OTHER_APPROVER = 1 << 2,
+    BY_ENFORCER = 1 << 3,      /* A principal with the role enforcer. */
+    BY_OPERATOR = 1 << 4,      /* A principal with the role operator. */
+    BY_THE_REQUESTER = 1 << 5, /* The grant's requester. */
+    BY_THE_SUBJECT = 1 << 6,   /* The grant's subject. */
+    BY_ITS_APPROVER = 1 << 7,  /* An approver of the grant. */
+    /* Any principal with the role approver. It may receive an error about the grant's state, but may not decide the
+     * request. */
+    BY_ROLE_APPROVER = 1 << 8,
+    BY_PROBER = 1 << 9,          /* A principal with the role prober. */
     BY_THE_RESPONSIBLE = 1 << 10 /* The person responsible for the grant. */
 };
 

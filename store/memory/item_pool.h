@@ -1,5 +1,5 @@
-/* A pool of fixed-size items with u32 addresses, in segments that never move. Item 0 does not exist. Freed items are
- * reused first. Internal to store/. */
+/* A pool of fixed-size items that are addressed by 32-bit numbers, in segments that never move. Item 0 does not exist.
+ * Freed items are reused first. Internal to store/. */
 #ifndef LAPSE_STORE_MEMORY_ITEM_POOL_H
 #define LAPSE_STORE_MEMORY_ITEM_POOL_H
 

@@ -28,7 +28,7 @@ size_t order_bytes(const struct order *order);
 /* Returns the position of the first value that is not before `key`, or `n` if there is none. */
 uint32_t order_lower_bound(const struct order *order, bool (*is_before)(uint64_t value, const void *key),
                            const void *key);
-/* For both functions, `position` must be less than `n`. */
+/* For order_at() and order_remove(), `position` must be less than `n`. */
 uint64_t order_at(const struct order *order, uint32_t position);
 void order_remove(struct order *order, uint32_t position);
 /* Inserts a value at `position`, which must be at most `n`. The values from that position on move up by one. */

@@ -88,7 +88,7 @@ uint8_t **slabs_freeze(struct slabs *slabs)
 void slabs_thaw(struct slabs *slabs, uint8_t **frozen, uint32_t n_slabs)
 {
     CHECK(slabs->frozen);
-    /* Free the slabs of the previous view, which remain if few commands have followed it. */
+    /* Free the slabs of the previous snapshot view. Each command frees only a few, so some may remain. */
     slabs_drain(slabs, UINT32_MAX);
     for (uint32_t i = 0; i < n_slabs; i++)
         if (frozen[i] != slabs->slabs[i])

@@ -144,7 +144,8 @@ static void drop_chunk(struct strings *strings, uint32_t chunk)
     strings->n_unused++;
 }
 
-/* Frees a cell. The only chunk of a class with free cells is kept, because the next string would need a new one. */
+/* Frees a cell. An empty chunk is kept if no other chunk of its size class has free cells, because the next string of
+ * that size would need a new chunk. */
 static void release_cell(struct strings *strings, string_id id)
 {
     uint32_t chunk = id / STRING_CHUNK_UNITS;

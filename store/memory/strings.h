@@ -2,11 +2,12 @@
  *
  *   id = chunk * 16384 + unit;   bytes at chunks[chunk] + unit * 4
  *
- * A chunk (64 KiB) is divided into cells of one size and never moves, so a frozen view needs only a copy of the chunk
- * directory. While a view exists, strings that lose their last reference are queued. They are freed a few at a time
- * after the thaw, so that releasing a view causes no pause.
+ * A chunk (64 KiB) is divided into cells of one size and never moves, so a frozen view (a snapshot in progress) needs
+ * only a copy of the chunk directory. While a view exists, strings that lose their last reference are queued. The
+ * queued strings are freed a few at a time after the view is released, so that releasing a view causes no pause.
  *
- * A chunk is freed with its last cell. Otherwise only strings of the same size could reuse its memory. */
+ * A chunk is freed when its last cell is freed, because otherwise only strings of the same size could reuse its
+ * memory. */
 #ifndef LAPSE_STORE_MEMORY_STRINGS_H
 #define LAPSE_STORE_MEMORY_STRINGS_H
 
@@ -30,8 +31,9 @@ typedef uint32_t string_id; /* 0 is the empty string. */
 /* `len` and `bytes` are constant while the string exists. Only the store's thread accesses the other members. */
 struct string_cell {
     uint32_t refs : 31;
-    uint32_t queued : 1; /* The string is queued to be checked after the thaw. */
-    uint32_t next;       /* Link in the hash chain or in the free list. */
+    /* The string lost its last reference during a snapshot, and is queued to be freed afterwards. */
+    uint32_t queued : 1;
+    uint32_t next; /* Link in the hash chain or in the free list. */
     uint16_t len;
     uint8_t bytes[];
 };
@@ -79,7 +81,7 @@ void strings_unref(struct strings *strings, string_id id);
 
 void strings_freeze(struct strings *strings);
 void strings_thaw(struct strings *strings);
-/* Frees at most `max` of the strings that were kept for a view. */
+/* Frees at most `max` of the strings that were kept for a snapshot in progress. */
 void strings_drain(struct strings *strings, uint32_t max);
 
 size_t strings_bytes(const struct strings *strings);

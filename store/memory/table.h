@@ -16,7 +16,8 @@
 struct table_ops {
     uint64_t (*hash)(const void *owner, uint32_t item);
     uint32_t *(*next)(const void *owner, uint32_t item);
-    /* The data that `hash` reads, if it is not next to the link. */
+    /* Returns the address of the data that `hash` reads, for prefetching, if that data is not next to the item's
+     * link. */
     const void *(*key)(const void *owner, uint32_t item);
 };
 
@@ -34,9 +35,9 @@ void table_init(struct table *table, const struct table_ops *ops, const void *ow
 void table_free(struct table *table);
 /* Returns the first item of the chain for `hash`. The caller follows the links and compares the keys. */
 uint32_t table_first(const struct table *table, uint64_t hash);
-/* Prefetch state for a later lookup. A lookup mostly waits for memory, and each step depends on the previous load. A
- * path first prefetches the bucket. Each step, which the caller interleaves with other work, prefetches one more item
- * of the chain. The table must not change before the last step. */
+/* Prefetch state for a later lookup. A lookup mostly waits for memory, and each step depends on the previous load.
+ * table_path() prefetches the bucket. Each table_path_step(), which the caller interleaves with other work, prefetches
+ * one more item of the chain. The table must not change before the last step. */
 struct table_path {
     const struct table *table;
     uint64_t hash;

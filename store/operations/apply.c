@@ -5,8 +5,9 @@
  * The handlers consult the table in rules.c and change grants through transition.c. REQUEST and APPROVE have their own
  * files.
  *
- * Only commands that took effect are remembered under their request key. A rejected command has changed nothing, so a
- * retry may succeed once the cause is gone. The only exception is that a task records the refusals within it (tasks.h).
+ * Only commands that took effect are remembered under their idempotency key. A rejected command has changed nothing, so
+ * a retry may succeed once the cause is gone. The only change that a rejected command can make is that a task records
+ * the refusal of one of its requests (tasks.h).
  *
  * store_would_change() follows the same path, and stops after the last check (apply_acts). */
 #include <string.h>
@@ -43,8 +44,8 @@
 #include "store/tasks/task_requests.h"
 #include "store/tasks/tasks.h"
 
-/* The amount of deferred cleanup (after views, and of expired data) that each command performs. It is small, but more
- * than a command adds. */
+/* The amount of deferred cleanup (of memory kept for snapshots, and of expired data) that each command performs. Each
+ * amount is small, but greater than the garbage that one command creates. */
 #define STRINGS_PER_APPLY 32u
 #define SLABS_PER_APPLY 16u
 #define KEYS_PER_APPLY 8u
@@ -95,13 +96,13 @@ static lapse_result apply_use(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     if (count > 0) {
-        /* Without a maximum, the counter saturates and the grant stays active. */
+        /* Without `max_uses`, the counter saturates and the grant stays active. */
         uses = uses + count > LIMIT_USES_MAX ? LIMIT_USES_MAX : uses + count;
         transition_edit(apply, slot)->uses = uses;
         transition_move(apply, slot, transition);
     }
-    /* A long-running use is still in progress. The grant must stay active until it finishes, so that it can be
-     * revoked. */
+    /* While a long-running use is in progress, the grant must stay active even without remaining uses, so that it can
+     * be revoked. */
     if (uses == max && (count == 0 || !apply->command->use.in_progress))
         transition_end_family(apply, slot, transitions_find(TRANSITION_LAST_USE, GRANT_ACTIVE), (struct slice){0});
     return lapse_ok();
@@ -118,8 +119,8 @@ static uint32_t ended_ancestor(const struct store *store, uint32_t slot)
     return ancestor;
 }
 
-/* Returns the reason for a timeout. An approved request that waited for its subject's login needs one, because it did
- * not time out for lack of a decision. */
+/* Returns the reason for a timeout. An approved request that waited for its subject's login needs an explicit reason,
+ * because it did not time out for lack of a decision. */
 static struct slice timeout_reason(const struct store *store, uint32_t slot)
 {
     struct grant grant;
@@ -147,7 +148,8 @@ static void fire_timer(struct apply *apply, uint32_t slot)
     }
 }
 
-/* Handles at most `count` timers. Grants that are removed early also count. Returns the unused part of `count`. */
+/* Handles at most `count` timers. Ended grants that are removed before their retention period is over also count
+ * towards `count`. Returns the unused part of `count`. */
 static uint32_t advance_timers(struct apply *apply, uint32_t count)
 {
     struct store *store = apply->store;
@@ -164,7 +166,7 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
     return done < count ? count - done : 0;
 }
 
-/* Applies ADVANCE. While a bulk revocation is in progress, timers get at most half of the budget. */
+/* Applies ADVANCE. While a bulk revocation is in progress, timers get at most half of the command's `max_timers`. */
 static lapse_result apply_advance(struct apply *apply)
 {
     struct store *store = apply->store;
@@ -228,7 +230,7 @@ static lapse_result apply_set_roles(struct apply *apply)
         result = role_expiries_check(apply, roles);
     if (!apply_acts(apply, result))
         return result;
-    if (!apply->is_item) /* A change set does this once for all items. */
+    if (!apply->is_item) /* A change set sets the missing role expiries once for all of its items. */
         role_expiries_begin(apply, change.member);
     role_expiries_bind(apply, STORE_EVENT_ROLES_CHANGED, change.member, roles,
                        keeps ? roles_scope(&store->roles, change.member) : change.scope);
@@ -312,7 +314,8 @@ static lapse_result dispatch_command(struct apply *apply)
 
 static lapse_result replay_outcome(struct apply *apply, const struct key_entry *entry, uint32_t content)
 {
-    if (entry->content != content && has_stale_domains(apply)) /* It may still be the same command. */
+    /* The hashes may differ only because the local domains have changed, so this may still be a retry. */
+    if (entry->content != content && has_stale_domains(apply))
         return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
     if (entry->content != content)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
@@ -371,7 +374,8 @@ static int64_t advance_clock(struct store *store, int64_t time_ms)
     return store->time_ms;
 }
 
-/* Frees some of the points, barriers and sessions that were kept for a view, and some sessions of removed points. */
+/* Frees some of the points, barriers and sessions that were kept for a snapshot in progress, and some sessions of
+ * removed points. */
 static void drain_points(struct store *store)
 {
     struct slabs *slabs[] = {&store->points.items, &store->sessions.items, &store->barriers.items,

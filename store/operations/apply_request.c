@@ -141,7 +141,7 @@ static lapse_result narrow_to_parent(struct apply *apply, struct grant *terms, u
 }
 
 /* Returns how many more generations may be derived from `parent`. The rule of each ancestor limits that ancestor's
- * descendants. The built-in rule sets no limit. */
+ * descendants. The built-in rule, which applies if there are no policies, sets no limit. */
 static int64_t depth_left(const struct store *store, uint32_t parent)
 {
     int64_t left = LIMIT_GRANT_DEPTH, distance = 1;
@@ -161,7 +161,7 @@ static enum token_rule stricter_token_rule(enum token_rule a, enum token_rule b)
     return a == TOKEN_RULE_BOUND ? a : b;
 }
 
-/* A grant that may not have a token must not obtain one through a derived grant. */
+/* A grant that may not have a token must not obtain a token through a derived grant. */
 static void narrow_token(const struct store *store, struct grant *terms, uint32_t parent)
 {
     struct grant above;
@@ -189,7 +189,8 @@ static lapse_result narrow_depth(struct apply *apply, struct grant *terms, uint3
 
 /* --- Capacity ----------------------------------------------------------------------------------------------------- */
 
-/* The review of a break-glass grant has the grant's ID, and may outlive the grant. */
+/* Returns true if a review has the new grant's ID. The review of a break-glass grant is named by the grant's ID, and
+ * may outlive the grant. */
 static bool has_review(const struct apply *apply)
 {
     char id[GRANT_ID_TEXT_SIZE];

@@ -4,8 +4,8 @@
 
 #include "store/tasks/task_requests.h"
 
-/* Performs all checks of a request except that of the caller's role. Completes `terms` and fills `task`, from which
- * `terms` then borrows. `parent` is the parent's slot, or 0. */
+/* Performs all checks of a request except that of the caller's role. Completes the grant's parameters in `terms`, and
+ * fills `task`, into which the slices of `terms` may then point. `parent` is the parent's slot, or 0. */
 lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent,
                            struct task_request *task) LAPSE_MUST_USE;
 /* Checks a request and creates its grant. */

@@ -1,5 +1,5 @@
-/* A child grant must not be usable where its parent is not. It inherits the parent's binding or narrows it. binding.h
- * describes grants for another subject. */
+/* A child grant must not be usable where its parent is not. The child inherits the parent's binding or narrows it.
+ * binding.h describes grants for another subject. */
 #include "store/operations/binding.h"
 
 #include "proto/grant/network.h"
@@ -16,7 +16,8 @@ static bool network_covered(const struct grant_binding *parent, struct slice tex
     return covered;
 }
 
-/* An empty string binds nothing. In the parent it allows any value, and in the child it will be inherited. */
+/* Returns true if the child's value of a binding field is compatible with the parent's. An empty value allows any value
+ * in the parent, and is inherited from the parent in the child. */
 static bool is_string_within(struct slice parent, struct slice child)
 {
     return parent.len == 0 || child.len == 0 || slice_equal(parent, child);

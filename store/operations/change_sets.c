@@ -2,9 +2,9 @@
  *
  *   check for concurrent changes --> trial run --> roll back --> apply all --> revoke grants --> final event
  *
- * An item may depend on the previous item, so only applying them shows whether all are allowed. The trial run applies
- * the items' commands to the store itself and emits no events. Items change objects, role bindings and local domains,
- * which can be rolled back. They never change a grant. */
+ * An item may depend on the previous item, so the store must apply the items to find out whether all are allowed. The
+ * trial run applies the items' commands to the store itself and emits no events. Items change objects, role assignments
+ * and local domains, which can be rolled back. Items never change a grant. */
 #include "store/operations/change_sets.h"
 
 #include <stdlib.h>
@@ -44,8 +44,8 @@ lapse_result change_sets_validate(const struct command *command, change_validate
 
 /* --- Concurrent changes ------------------------------------------------------------------------------------------- */
 
-/* The first operator's binding gets its expiry automatically, so a binding that was read without an expiry may have one
- * now. */
+/* Returns true if the member's roles are still as the caller read them. The first operator's role assignment gets its
+ * expiry automatically, so an assignment that was read without an expiry may have one now. */
 static bool has_roles_as_read(const struct store *store, const struct change_item *item)
 {
     const struct object *object = object_find(&store->objects, OBJECT_ROLE_EXPIRY, item->name);
@@ -87,13 +87,15 @@ static lapse_result check_items(struct apply *apply, struct slice items)
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "%s %.*s: changed since it was read; review the differences again (lapse diff)",
                               item_kind_label(item.kind), SHOWN(item.name));
-        /* The store does not know which certificates belong to this domain. They may be those of all operators. */
+        /* Reject the removal of a domain. The store has no record of which certificates use the domain, so the removal
+         * might take the roles from all operators. */
         if (item.kind == ITEM_DOMAIN && item.remove)
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "domain %.*s: removing it would remove its users' roles, possibly including yours; keep "
                               "it, or remove it explicitly (lapse cluster domains remove)",
                               SHOWN(item.name));
-        /* Under the old name, the caller could perform operations on themselves that are forbidden. */
+        /* Reject a domain that changes the caller's name. The remaining items would run under the old name, and could
+         * bypass the checks that keep callers from changing their own access. */
         if (item.kind == ITEM_DOMAIN && principal_is_under(apply->command->principal, item.name))
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "domain %.*s: adding it would change your own name; add it separately first (lapse "
@@ -105,8 +107,8 @@ static lapse_result check_items(struct apply *apply, struct slice items)
 
 /* --- Trial run ---------------------------------------------------------------------------------------------------- */
 
-/* Applies one item's command through the normal dispatch. Missing role expiries are set with the first item of roles,
- * because searching for them with each item would block a node for seconds. */
+/* Applies one item's command through the normal dispatch. Role assignments without an expiry get one only at the first
+ * item that changes roles, because searching for them at each item would block a node for seconds. */
 static lapse_result apply_item(struct apply *whole, const struct change_set *set, const struct change_item *item,
                                bool rehearses, bool *expiries_set, dispatch_fn dispatch)
 {
@@ -125,13 +127,15 @@ static lapse_result apply_item(struct apply *whole, const struct change_set *set
     return result;
 }
 
-/* The state other than objects that the items may change. */
+/* A copy of the store's state, apart from objects, that a change set's items may change. It is used to roll back the
+ * trial run. */
 struct before {
     uint64_t revision;
     struct store_digest sum;
     struct local_domain_set local_domain_set;
     bool movers_had_work;
-    /* The bindings of the items' members. An entry without roles means that there was no binding. */
+    /* The previous role assignments of the members that the items change. An entry without roles means that the member
+     * had none. */
     struct role_entry *bindings;
     uint32_t n_bindings, capacity;
 };

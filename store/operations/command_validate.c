@@ -62,7 +62,7 @@ static lapse_result validate_request(const struct command *command, struct lapse
         return result;
     if (terms->justification.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "justification is missing; state why you need the access");
-    /* An extension without either lasts as long as the grant that it extends. */
+    /* An extension with neither a duration nor a deadline has the duration of the grant that it extends. */
     if (has_duration == (terms->deadline_ms != 0) && (has_duration || !extends))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "specify either a duration or a deadline");
     if (terms->deadline_ms > 0 && terms->deadline_ms <= terms->not_before_ms)
@@ -215,8 +215,8 @@ static lapse_result validate_role_change(struct command_set_role_expiry change, 
     return lapse_is_ok(result) ? validate_roles(change.member, change.roles, change.scope, error) : result;
 }
 
-/* Returns true for commands that may take effect without an event. An outcome without its own revision cannot be
- * remembered. */
+/* Returns true for commands that may take effect without an event. Such commands have no idempotency key, because the
+ * store cannot remember an outcome that has no revision of its own. */
 static bool is_keyless(const struct command *command)
 {
     enum command_type type = command->type;

@@ -1,5 +1,5 @@
 /* Checks that a command is well-formed. The node that receives a call runs the check to return an error message.
- * store_apply() runs it again, so that no node can apply a malformed command. */
+ * store_apply() runs the check again, so that no node can apply a malformed command. */
 #ifndef LAPSE_STORE_OPERATIONS_COMMAND_VALIDATE_H
 #define LAPSE_STORE_OPERATIONS_COMMAND_VALIDATE_H
 

@@ -37,7 +37,8 @@ static bool has_approvers(const struct apply *apply, const struct grant *terms, 
         found += (terms->self_approval ? own || !subject : !own && !subject) &&
                  principal_matches_any(step->approvers, member);
     }
-    /* A user may request the approver role, and then approve any request except one for a role. */
+    /* If a policy lets users request the approver role, there can always be enough approvers, except for a request for
+     * a role. */
     return found == step->count ||
            (admin_role_of_resource(terms->resource) == 0 && policies_offer_role(apply->store, ROLE_APPROVER));
 }

@@ -1,5 +1,5 @@
-/* The checks and transitions that approve a request. They are shared by automatic approvals, manual approvals, and
- * requests that waited for a login. */
+/* The checks and transitions that approve a request. These functions are shared by automatic approvals, manual
+ * approvals, and requests that waited for a login. */
 #ifndef LAPSE_STORE_OPERATIONS_DECISION_H
 #define LAPSE_STORE_OPERATIONS_DECISION_H
 
@@ -16,8 +16,8 @@ lapse_result decision_check_approvers(struct apply *apply, const struct grant *t
  * not active at the start of that period. */
 lapse_result decision_compute(struct apply *apply, const struct grant *terms, uint32_t parent,
                               struct decision *decision) LAPSE_MUST_USE;
-/* Moves a PENDING grant to APPROVED, and to ACTIVE if its start time has been reached. The grant's numeric fields
- * must be out of the digest (transition_edit). */
+/* Moves a PENDING grant to APPROVED, and to ACTIVE if its start time has been reached. Call transition_edit() first,
+ * which subtracts the grant's numeric fields from the store's digest. */
 void decision_carry_out(struct apply *apply, uint32_t slot, const struct decision *decision);
 /* Returns RESOURCE_EXHAUSTED if there is no capacity for the review of a break-glass grant. */
 lapse_result decision_check_review(struct apply *apply, const struct grant *terms,

@@ -1,4 +1,4 @@
-/* Routes the commands from COMMAND_APPLY_POLICY on to their modules. */
+/* Routes COMMAND_APPLY_POLICY and all commands with higher numbers to their modules. */
 #ifndef LAPSE_STORE_OPERATIONS_DISPATCH_H
 #define LAPSE_STORE_OPERATIONS_DISPATCH_H
 

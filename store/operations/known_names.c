@@ -61,7 +61,7 @@ static void visit_people(const struct store *store, struct visiting *visiting)
     }
 }
 
-/* A rule for all resources contributes no name. */
+/* A rule for all resources ("*") contributes no resource name. */
 static void visit_rule(void *arg, struct slice resource)
 {
     const struct visiting *visiting = arg;

@@ -66,7 +66,8 @@ uint32_t object_kinds_advance(struct apply *apply, uint32_t count)
         const bool is_task = object->kind == OBJECT_TASK;
         const uint32_t before = apply->outcome->n_events;
         modules[object->kind]->due(apply, object);
-        if (is_task) /* The end of a task also revokes its grants. */
+        /* Charge the additional events to the budget, because the end of a task also revokes its grants. */
+        if (is_task)
             count -= (uint32_t)min_i64(count - 1, apply->outcome->n_events - before);
     }
     return count;

@@ -1,4 +1,5 @@
-/* Offers: the catalogs of enforcement points, filtered for one caller (docs/design/enforcement.md#catalogs).
+/* Offers are the resources and actions that enforcement points have published in their catalogs, filtered to those that
+ * one caller has or may request (docs/design/enforcement.md#catalogs).
  *
  *   catalogs --within the scope of each point's role--> served entries --preview of each action--> offers
  *
@@ -27,7 +28,8 @@ struct survey {
     int64_t now_ms;
     struct served *served; /* Sorted by resource. */
     uint32_t n_served;
-    uint32_t judged, n_examined; /* Number of previews so far, and of the grants that they examined. */
+    /* Number of access previews computed so far, and number of grants that those previews examined. */
+    uint32_t judged, n_examined;
     struct lapse_error refusal;
 };
 
@@ -70,7 +72,8 @@ static bool may_request(struct survey *survey, struct slice resource, struct sli
 {
     survey->judged++;
     CHECK(lapse_is_ok(store_preview(survey->store, &survey->previewer, resource, action, survey->now_ms, access_preview,
-                                    &survey->n_examined, &survey->refusal))); /* A preview fails only for a presenter. */
+                                    /* A preview can fail only if it is requested on behalf of another principal. */
+                                    &survey->n_examined, &survey->refusal)));
     return access_preview->availability > AVAILABILITY_PARTIAL || survey->refusal.code == LAPSE_RESOURCE_EXHAUSTED;
 }
 
@@ -83,7 +86,7 @@ static uint32_t end_of_resource(const struct survey *survey, uint32_t first)
     return end;
 }
 
-/* An action on one resource, merged from all points that serve it. */
+/* An action on one resource, merged from the catalogs of all enforcement points that serve the resource. */
 struct served_action {
     struct slice name;
     bool connects, away;
@@ -95,7 +98,7 @@ static int compare_actions(const void *a, const void *b)
 }
 
 /* Returns the `*n` distinct actions of the entries from `first` to `end`, sorted by name. Points can report thousands
- * of them. The caller frees the array. */
+ * of actions. The caller frees the array. */
 static struct served_action *merge_actions(const struct survey *survey, uint32_t first, uint32_t end, uint32_t *n)
 {
     struct served_action *actions = mem_calloc((end - first) * LIMIT_CATALOG_ACTIONS, sizeof *actions);
@@ -117,9 +120,9 @@ static struct served_action *merge_actions(const struct survey *survey, uint32_t
 
 /* --- Listing ------------------------------------------------------------------------------------------------------ */
 
-/* The cursor is a position rather than a name, because the caller may not be allowed to see the last examined name. Its
- * upper half is the resource's first entry, and its lower half is the number of that resource's actions already
- * processed. */
+/* The cursor is a position rather than a name, because the caller may not be allowed to see the last examined name. The
+ * cursor's upper 32 bits are the position of the resource's first catalog entry, and its lower 32 bits are the number
+ * of that resource's actions already processed. */
 bool store_list_offers(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
                        uint64_t *cursor, void (*visit)(void *arg, const struct offer *offer), void *arg)
 {
@@ -178,8 +181,9 @@ static bool has_point_without_catalog(const struct store *store, struct slice re
 }
 
 /* Returns true if all enforcers that may guard the resource have reported their catalogs. If no catalog lists the
- * resource (`is_served` is false), that is conclusive in only two cases:
- * - The resource is inside a scope that an operator has named. The scope of all resources does not count.
+ * resource (`is_served` is false), the function concludes that the resource does not exist in only two cases:
+ * - The resource is inside a scope that an operator has assigned to an enforcer. The scope of all resources does not
+ *   count.
  * - No enforcer may guard the resource, and a similar name exists (`has_near`). `lapse run` needs no enforcement point,
  *   so a name that resembles no other may be intended. */
 static bool is_complete(const struct store *store, struct slice resource, bool is_served, bool has_near)
@@ -214,7 +218,7 @@ static bool is_in_catalogs(const struct survey *survey, struct slice resource, s
     return false;
 }
 
-/* Collects at most `most` of the caller's offers on the resource of entry `first`. */
+/* Collects at most `most` actions that the caller has or may request on the resource of catalog entry `first`. */
 static uint32_t find_actions(struct survey *survey, uint32_t first, bool connects, struct slice *actions, uint32_t most)
 {
     struct access_preview access_preview;
@@ -269,8 +273,8 @@ static void describe_actions(const struct offer_query *query, struct slice actio
         SET_MESSAGE(response, "on %.*s you may request: %s", SHOWN(query->resource), list);
 }
 
-/* Explains why `action` is not among the caller's offers. It is empty if the caller named no action and has no offers
- * on the resource. */
+/* Explains why the caller cannot request `action` on the resource. `action` is empty if the caller named no action and
+ * can request none on the resource. */
 static void explain_missing_offer(struct survey *survey, const struct offer_query *query, struct slice action,
                                   struct offer_result *response)
 {

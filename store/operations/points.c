@@ -84,7 +84,8 @@ bool store_session_get(const struct store *store, struct random_id id, struct se
     return true;
 }
 
-/* A point's sessions are unordered, so each batch is selected by scanning all of them. */
+/* A point's sessions are unordered, so each batch of this many sessions is selected by scanning all of the point's
+ * sessions. */
 #define SESSIONS_AT_ONCE 512u
 
 static int compare_ids(const struct random_id *a, const struct random_id *b)
@@ -92,7 +93,7 @@ static int compare_ids(const struct random_id *a, const struct random_id *b)
     return memcmp(a->bytes, b->bytes, sizeof a->bytes);
 }
 
-/* Inserts the item into the sorted array of the smallest IDs. */
+/* Inserts the session into `items`, a sorted array of the sessions with the smallest IDs so far. */
 static void keep_smallest(const struct sessions *sessions, uint32_t item, uint32_t *items, uint32_t *n)
 {
     const struct random_id *id = &session_at(sessions, item)->id;

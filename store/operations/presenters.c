@@ -1,11 +1,12 @@
-/* Requests that an enforcement point submits for a presenter that it has authenticated, and previews of requests.
+/* Requests that an enforcement point submits on behalf of a principal that it has authenticated (the "presenter"), and
+ * previews of requests.
  *
  *   point guards the resource? --> login and token live? --> presenter becomes the principal --> find its grants
  *     REQUEST   an equivalent grant is undecided or live: that is the outcome; otherwise apply_request()
  *     extension only if a trial shows that it needs no approver; then apply_request()
  *     preview   GRANTED or PENDING; otherwise request_check(), which changes nothing
  *
- * All requests are therefore decided by the same code, regardless of their sender. */
+ * The same code decides every request, whether its subject or an enforcement point submitted it. */
 #include "store/operations/presenters.h"
 
 #include "store/grants/token_index.h"
@@ -19,7 +20,8 @@
 #include "store/tasks/task_requests.h"
 #include "store/tasks/tasks.h"
 
-/* The duration that a preview requests. It is short, so that no time limit rejects it. */
+/* The duration of the hypothetical request that a preview evaluates. It is short, so that no time limit rejects the
+ * request. */
 #define PREVIEW_MS 1000
 
 /* --- The presenter ------------------------------------------------------------------------------------------------ */
@@ -38,7 +40,8 @@ static lapse_result check_enforcer(struct apply *apply, struct slice resource)
     return lapse_ok();
 }
 
-/* Turns `as`, a copy of the enforcement point's command, into a command of the presenter. */
+/* Turns `as`, a copy of the enforcement point's command, into a command of the principal on whose behalf the point
+ * acts. */
 static lapse_result switch_to_presenter(struct apply *apply, struct command *as)
 {
     const struct store *store = apply->store;
@@ -71,8 +74,9 @@ static struct grant_id task_of_token(const struct apply *apply)
 }
 
 /* Returns true if the token may be used to act as its subject. A principal that requests a grant for another subject
- * can hold its token, and must not be able to impersonate that subject. A helper's token is the exception: it gives no
- * access outside the task, and no member of the task can approve its requests. */
+ * can hold its token, and must not be able to impersonate that subject. The exception is the token of a workload that
+ * helps in an AI agent's task. That token gives no access outside the task, and no member of the task can approve its
+ * requests. */
 static bool token_acts_as_subject(const struct apply *apply)
 {
     if (apply->token_slot == 0)
@@ -98,12 +102,13 @@ static lapse_result check_token(struct apply *apply)
 /* The slots of existing grants; 0 means none. */
 struct holdings {
     uint32_t has, waits, part;
-    uint32_t stopped;                             /* The latest grant that another principal denied or revoked. */
-    uint64_t stopped_revision, approved_revision; /* Revisions of that event and of the latest manual approval. */
+    uint32_t stopped; /* The subject's latest grant that another principal denied or revoked. */
+    /* The revision at which `stopped` ended, and the revision of the subject's latest manual approval. */
+    uint64_t stopped_revision, approved_revision;
 };
 
-/* Returns true if the grant's binding fits the presenter. `shown` is NULL for an enforcement point's request, which is
- * equivalent to an earlier one with the same binding. */
+/* Returns true if the grant's binding matches the credentials in `shown` that the client presented. `shown` is NULL for
+ * an enforcement point's request, which matches an earlier request with the same binding. */
 static bool is_presented(const struct grant *grant, const struct grant *terms, const struct grant_query *shown)
 {
     const struct grant_binding *has = &grant->binding, *requested = &terms->binding;
@@ -117,8 +122,8 @@ static bool is_presented(const struct grant *grant, const struct grant *terms, c
     return shown->subject.len == 0 || grant_allows(grant, &query, 0) != GRANT_BINDING_MISSING;
 }
 
-/* A task's token gives access only to that task's grants. A new task does not inherit the denials of an earlier
- * task. */
+/* Returns true if the existing grant is relevant to this request. The token of a grant in a task gives access only to
+ * that task's grants. A new task does not inherit the denials of an earlier task. */
 static bool counts_here(const struct apply *apply, const struct grant *grant)
 {
     const struct grant_id own = task_of_token(apply);
@@ -271,7 +276,7 @@ lapse_result presenters_request(struct apply *apply)
         result = check_extended(apply, &old);
     if (lapse_is_ok(result))
         result = extends ? extend_as_presenter(apply, &as, &old) : request_as_presenter(apply);
-    apply->command = original; /* The request key of the original command is remembered. */
+    apply->command = original; /* Restore the original command, whose idempotency key the store then remembers. */
     return result;
 }
 
@@ -378,7 +383,7 @@ lapse_result store_preview(const struct store *store, const struct store_preview
                               .n_actions = 1,
                               .duration_ms = PREVIEW_MS}}};
     struct store_outcome outcome = {0};
-    /* With `is_dry_run` set, only scratch memory is written. */
+    /* Casting away const is safe, because a dry run writes only scratch memory. */
     struct apply apply = {.store = (struct store *)(uintptr_t)store,
                           .command = &command,
                           .now_ms = max_i64(now_ms, store->time_ms),

@@ -10,7 +10,7 @@
 struct grant_id store_extension(const struct store *store, struct grant_id id)
 {
     uint32_t slot = slot_find(store, id), next = slot == 0 ? 0 : extension_next(store, slot);
-    /* The states from DENIED on are those of requests that were never granted. */
+    /* GRANT_DENIED and all states with higher numbers belong to requests that never became active. */
     return next == 0 || store_record(store, next)->state >= GRANT_DENIED ? (struct grant_id){{0}}
                                                                          : store_record(store, next)->id;
 }
@@ -19,15 +19,15 @@ struct grant_id store_extension(const struct store *store, struct grant_id id)
  *
  *   cursor:  method (3 bits) | slot of the last examined grant (24) | low bits of its sort key in the list (37)
  *
- * The first call chooses the scan method (enum scan_method), and later calls keep it. On a list, the slot gives the position
- * immediately. If that grant has been removed, the position is found from the sort key by walking from the head. A list
- * that is too long for such a walk is not used. Scanning all slots in order needs no search for the position, and then
- * costs little more. */
+ * The first call chooses the scan method (enum scan_method), and later calls keep it. When an index list is scanned,
+ * the slot in the cursor gives the position immediately. If that grant has been removed, the position is found from the
+ * sort key by walking from the head. A list that is too long for such a walk is not used. All slots are then scanned in
+ * order, which needs no search for the position and costs little more than scanning such a long list. */
 enum scan_method {
     SCAN_NONE = 0,
     SCAN_SLOTS = 1,
     SCAN_CHILDREN = 2,
-    SCAN_INDEX = 3, /* Plus an enum index_kind. */
+    SCAN_INDEX = 3, /* Scans an index list; the value is SCAN_INDEX plus the enum index_kind. */
 };
 _Static_assert(SCAN_INDEX + INDEX_KINDS <= 8, "the scan method must fit in three bits");
 
@@ -136,7 +136,8 @@ static uint32_t resume_scan(const struct walk *walk, uint64_t cursor)
     uint32_t slot = (uint32_t)(cursor >> ORDER_BITS & SLOT_MASK);
     if (is_cursor_grant(walk, slot, order))
         return next_along(walk, slot);
-    /* The low bits order two revisions correctly if they differ by less than 2^36. */
+    /* The cursor has only the low bits of the revision. They suffice to order two revisions that differ by less than
+     * 2^36. */
     slot = next_along(walk, 0);
     while (slot != 0 && ((order_of(walk, slot) - order - 1) & ORDER_MASK) >> (ORDER_BITS - 1) != 0)
         slot = next_along(walk, slot);
@@ -209,7 +210,8 @@ struct search {
     bool ended; /* Examine only ended grants instead of live grants. */
     enum grant_verdict verdict;
     uint32_t slot; /* The best match so far, or 0. */
-    /* Breaks ties; the greatest wins. It is the deadline of an allowing grant, and otherwise the revision. */
+    /* Breaks ties between grants with the same verdict; the greatest value wins. The value is the deadline for a grant
+     * that allows the query, and the grant's revision otherwise. */
     uint64_t order;
 };
 
@@ -234,7 +236,7 @@ static void consider_grant(struct search *search, uint32_t slot)
 {
     const struct record *record = store_record(search->store, slot);
     bool ended = grant_state_is_ended((enum grant_state)record->state);
-    /* There may be many ended grants, and most of them are for other resources. */
+    /* Compare the resource of an ended grant first, because there may be many and most are for other resources. */
     if (ended != search->ended ||
         (ended && !resource_covers(store_string(search->store, record->resource), search->query->resource)))
         return;
@@ -331,7 +333,7 @@ enum grant_verdict store_check(const struct store *store, const struct grant_que
     struct search search = {.store = store, .query = query, .now_ms = now_ms, .verdict = GRANT_NOT_ACTIVE};
     const struct index_list *list = index_find(store, INDEX_SUBJECT, query->subject);
     *found = false;
-    /* Checked first, so that a locked subject learns nothing about its grants. */
+    /* Check locks first, so that the response reveals nothing about a locked subject's grants. */
     if (locks_deny(store, query, now_ms))
         return GRANT_LOCKED;
     if (query->token_sha256.len > 0)

@@ -130,7 +130,7 @@ struct store *store_new(const struct store_options *options)
     uint32_t keys_max = options->request_ids_max != 0 ? options->request_ids_max : LIMIT_REQUEST_IDS;
     level_set(store, LEVEL_FIRST);
     /* The seed is secret, so that an attacker cannot choose keys that collide in the hash tables. No order or digest
-     * depends on it. */
+     * depends on the seed. */
     CHECK(getentropy(&store->seed, sizeof store->seed) == 0);
     buf_init(&store->scratch, SCRATCH_BYTES);
     buf_init(&store->event_buf, EVENT_BUFFER_BYTES);

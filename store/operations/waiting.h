@@ -4,7 +4,7 @@
  *   PENDING --last approval--> PENDING, complete --login--+--> APPROVED --> ACTIVE
  *                                                         '--> DENIED, if no rule allows it
  *
- * Until then, such a request can time out, or be cancelled, denied or revoked, like any other. */
+ * Until the first login, such a request can time out, or be cancelled, denied or revoked, like any other. */
 #ifndef LAPSE_STORE_OPERATIONS_WAITING_H
 #define LAPSE_STORE_OPERATIONS_WAITING_H
 
@@ -12,8 +12,8 @@
 
 /* Returns true if this request must wait for its subject's first login. */
 bool waiting_is_for(const struct store *store, struct slice requester, const struct grant *terms);
-/* Returns RESOURCE_EXHAUSTED if too many requests are waiting for this person. The login processes all of them in
- * one command. */
+/* Returns RESOURCE_EXHAUSTED if too many requests are waiting for this person. The login processes all waiting requests
+ * in one command. */
 lapse_result waiting_check_capacity(struct apply *apply, struct slice subject) LAPSE_MUST_USE;
 /* Returns true if the request has all approvals and waits only for its subject. */
 bool waiting_is_complete(const struct grant *grant);

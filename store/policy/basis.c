@@ -1,12 +1,12 @@
-/* Determines whether a grant still has a basis.
+/* Determines whether a grant still has a basis: a role, group or eligibility that allows it.
  *
  *   Does the requester have the role? ------------------------------------------------ no --> lost
  *   Do the recorded groups still apply, and an eligibility if one was required?
  *       no --> Does a rule allow it now, through other groups or another eligibility? - no --> lost
  *   Does a newer policy version set revoke_disallowed, and disallow the grant? ------- yes --> lost
  *
- * A policy change alone therefore revokes nothing unless it sets revoke_disallowed. Locks are ignored here, because
- * grants remain when a lock is lifted. */
+ * A policy change alone therefore revokes nothing unless it sets revoke_disallowed. Locks are ignored here, because a
+ * locked user's grants must still exist when the lock is lifted. */
 #include "store/policy/basis.h"
 
 #include <stdio.h>
@@ -35,9 +35,9 @@ static bool awaits_login(const struct store *store, struct slice name)
 }
 
 /* Returns the principal with the groups that can support its grants. A person is in a group while any of their accounts
- * lists it. Unknown groups do not count as left (docs/design/identity.md#groups), with two exceptions. A person without
- * any account has left the groups that the account reported. Groups that exceed the capacity when several accounts are
- * combined support no grant. */
+ * lists it. A person whose groups are unknown is not treated as having left them (docs/design/identity.md#groups), with
+ * two exceptions. A person whose last account was removed has left the groups that it reported. Groups that exceed the
+ * capacity when several accounts are combined support no grant. */
 static struct principal as_known(const struct store *store, struct slice name, struct login *login_buf)
 {
     struct principal principal = {name, groups_not_left(store, name, login_buf)};
@@ -95,7 +95,7 @@ static bool patterns_match(const struct policy_patterns *patterns, const struct 
 }
 
 /* Returns true if one of the person's accounts has exactly these current groups, as it does after each login and
- * renewal. This runs for requests, so the accounts are not validated again. */
+ * renewal. This function runs for each request and must be fast, so it does not validate the accounts again. */
 static bool are_current(const struct store *store, struct slice name, const struct groups *groups)
 {
     const struct object *object = NULL;
@@ -110,8 +110,8 @@ static bool are_current(const struct store *store, struct slice name, const stru
     return false;
 }
 
-/* An older login keeps its groups until it is renewed. It must not regain access that was revoked because of a newer
- * login. */
+/* An older login keeps its groups until it is renewed. A request with that login must not regain access that was
+ * revoked because a newer login reported fewer groups. */
 static lapse_result check_login(struct apply *apply, const struct grant *terms, const struct groups *groups)
 {
     struct basis_loss loss;
@@ -157,7 +157,8 @@ lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, con
 
 /* --- Re-evaluation ------------------------------------------------------------------------------------------------ */
 
-/* A mistyped claim removes all groups from all people. That counts as one cause, regardless of the groups. */
+/* A mistyped name of the groups claim removes all groups from all people. Losing all groups therefore counts as the
+ * single cause "no-groups", whichever groups were lost. */
 static void lose_group(struct basis_loss *loss, const struct principal *principal, struct slice group)
 {
     const size_t prefix = strlen(GROUP_PREFIX) < group.len ? strlen(GROUP_PREFIX) : 0;
@@ -265,8 +266,8 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
     if (from <= BASIS_RULE && !exempt && !intact && !policies_keep(store, &request, cost))
         return true;
 
-    /* Groups are evaluated here only if the grant's basis is otherwise intact. A policy that mistypes a group then
-     * revokes the grant. */
+    /* Check the new policy version against the user's groups only if the user still has the permissions that allowed
+     * the grant. A version that misspells a group's name then revokes the grant. */
     if (replaced == NULL ||
         (exempt || !intact ? policy_still_allows(replaced, grant) : policy_keeps(&replaced, 1, &request, NULL, false)))
         return false;

@@ -15,12 +15,13 @@ struct basis_loss {
     char cause[LIMIT_HOLD_NAME + 1]; /* Equal for all people affected by one change; the name of their hold. */
     char reason[LIMIT_REASON];
 };
-/* The work done by checks, which limits the size of a slice. It is equal on all nodes. */
+/* The numbers of rules and eligibilities evaluated so far, which limit the work in one command. The counts are equal on
+ * all nodes. */
 struct basis_cost {
     uint32_t rules, eligibilities;
 };
 
-/* Sets `terms->basis` for the command's request. `rule` and `request` are NULL under the built-in rule. Returns
+/* Sets `terms->basis` for the command's request. `rule` and `request` are NULL if the cluster has no policies. Returns
  * PERMISSION_DENIED if the request needs a group that the caller has left since logging in. */
 lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, const struct policy_request *request,
                         struct grant *terms) LAPSE_MUST_USE;
@@ -28,7 +29,8 @@ lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, con
  * on, and adds the work to `cost`. */
 bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t now_ms, enum basis_part from,
                    struct basis_loss *loss, struct basis_cost *cost);
-/* Returns FAILED_PRECONDITION if the request has lost its basis. It cannot be approved while it waits in a hold. */
+/* Returns FAILED_PRECONDITION if the request has lost the role, group or eligibility that allowed it. Such a request
+ * cannot be approved while its cancellation awaits an operator's confirmation. */
 lapse_result basis_permit(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;
 
 #endif

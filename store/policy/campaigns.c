@@ -1,4 +1,4 @@
-/* Campaigns. Before a deadline, the people responsible for access must certify which eligibilities and standing admin
+/* Campaigns. Before a deadline, the people responsible for access must certify which eligibilities and long-term admin
  * roles (role_expiry.c) are still needed.
  *
  *   START_CAMPAIGN        counts the items in its scope
@@ -8,8 +8,8 @@
  *                         the campaign; then the campaign ends
  *
  * A certification, like a new PUT_ELIGIBILITY, gives an eligibility a higher revision than the campaign's. No
- * eligibility can therefore become due for removal between the steps, and the replicated state need not record their
- * progress. */
+ * eligibility can therefore become due for removal between the steps, and the replicated state need not record the
+ * progress of those steps. */
 #include "store/policy/campaigns.h"
 
 #include "store/lookup/campaign_lookup.h"
@@ -134,7 +134,8 @@ static const struct object *next_uncertified(struct store *store, const struct c
     return NULL;
 }
 
-/* Returns the next uncertified role binding, or NULL. It will expire, unless it is kept as the last operator. */
+/* Returns the next uncertified role assignment, or NULL. The assignment will expire, unless its member is the last
+ * operator. */
 static const struct object *next_uncertified_binding(const struct store *store, const struct campaign *campaign)
 {
     for (uint32_t i = store->objects.kinds[OBJECT_ROLE_EXPIRY].n; i > 0; i--) {
@@ -146,8 +147,8 @@ static const struct object *next_uncertified_binding(const struct store *store, 
     return NULL;
 }
 
-/* Performs one step. The campaign's due_ms does not change, so it stays due first until no eligibility or role binding
- * is left. */
+/* Removes one uncertified item, or ends the campaign. The campaign's due_ms does not change, so its timer keeps firing
+ * until no uncertified eligibility or role assignment is left. */
 static void advance_campaign(struct apply *apply, const struct object *object)
 {
     struct store *store = apply->store;
@@ -162,7 +163,7 @@ static void advance_campaign(struct apply *apply, const struct object *object)
         eligibility_end(apply, eligibility, "NOT_CERTIFIED", (struct slice){0});
     campaign.uncertified += eligibility != NULL || role_expiry_end(apply, expiry, "NOT_CERTIFIED");
     if (campaign.items <
-        campaign.uncertified) /* A binding can gain a role in the campaign's scope after it has started. */
+        campaign.uncertified) /* A member can gain a role in the campaign's scope after the campaign has started. */
         campaign.items = campaign.uncertified;
     const struct object counted = object_of(store, &campaign);
     objects_write(store, &counted);

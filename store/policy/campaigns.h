@@ -1,4 +1,5 @@
-/* Recertification campaigns: eligibilities and admin role bindings must be certified before a deadline. */
+/* Recertification campaigns: eligibilities and assignments of admin roles must be confirmed as still needed before a
+ * deadline. */
 #ifndef LAPSE_STORE_POLICY_CAMPAIGNS_H
 #define LAPSE_STORE_POLICY_CAMPAIGNS_H
 

@@ -1,12 +1,13 @@
-/* An eligibility is a standing permission to request access, with its own expiry. A rule that sets `eligibility`
- * requires one.
+/* An eligibility is a long-term permission to request access, with its own expiry. A rule that sets `eligibility`
+ * requires the requester to have a matching eligibility.
  *
  *   PUT_ELIGIBILITY --> stored --CERTIFY_ELIGIBILITY--> new expiry
  *                         '--> REMOVED, EXPIRED, NOT_CERTIFIED (campaigns.c) or OFFBOARDED
  *
- * Operators cannot extend their own eligibility, either by certifying it or by replacing it. They also cannot make
- * themselves eligible. A prefix may match the operator who stored it, but that operator cannot use it until another
- * operator has certified it. An eligibility expires on time, even if ADVANCE has not removed it yet. */
+ * Operators cannot extend their own eligibility, either by certifying it or by replacing it. Operators also cannot make
+ * themselves eligible. An eligibility for a name prefix may match the operator who stored it, but that operator cannot
+ * use the eligibility until another operator has certified it. An eligibility expires on time, even if ADVANCE has not
+ * removed it yet. */
 #include "store/policy/eligibility.h"
 
 #include <stdlib.h>
@@ -122,7 +123,8 @@ bool eligibility_is_own(const struct apply *apply, struct slice member)
     return own;
 }
 
-/* `was` is the eligibility that this one replaces, or NULL. */
+/* Rejects a command that would create or extend the caller's own eligibility. `was` is the eligibility that is
+ * replaced, or NULL. */
 static lapse_result check_own(struct apply *apply, const struct eligibility *eligibility, const struct eligibility *was)
 {
     if (!is_prefix(eligibility->member) && accounts_same(apply->store, eligibility->member, apply->command->principal))
@@ -323,7 +325,8 @@ struct collection {
     uint32_t n, capacity;
 };
 
-/* Collects exact matches only. A prefix may match other principals too, so it is kept. */
+/* Collects only the eligibilities whose member is exactly the principal. One for a prefix is kept, because it may match
+ * other principals too. */
 static void collect_eligibility(void *arg, const struct object *object, const struct eligibility *eligibility)
 {
     struct collection *collection = arg;

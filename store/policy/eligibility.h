@@ -1,4 +1,4 @@
-/* Eligibility: a standing permission to request access, with its own expiry. */
+/* Eligibility: a long-term permission to request access, with its own expiry. */
 #ifndef LAPSE_STORE_POLICY_ELIGIBILITY_H
 #define LAPSE_STORE_POLICY_ELIGIBILITY_H
 
@@ -14,7 +14,7 @@ void eligibility_end(struct apply *apply, const struct object *object, const cha
 /* Stores, certifies or removes an eligibility. */
 lapse_result eligibility_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Returns the name of an eligibility that allows the request, or an empty slice. Adds the number of examined
- * eligibilities to `*looked`, unless that is NULL. */
+ * eligibilities to `*n_examined`, unless that is NULL. */
 struct slice eligibility_find(const struct store *store, const struct principal *requester, const struct grant *terms,
                               int64_t now_ms, uint32_t *n_examined);
 /* Records that a successful request has used the eligibility. */

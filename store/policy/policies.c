@@ -100,8 +100,8 @@ static lapse_result encode_policy(struct apply *apply, const struct policy *poli
                       "policy has more than %u bytes; split it into two policies", LIMIT_OBJECT_BYTES);
 }
 
-/* Sets `*same` if the stored policy is identical. Applying it again changes nothing, so a repository can apply it in
- * every run. */
+/* Sets `*same` if the stored policy is identical. Applying an identical policy changes nothing, so a deployment
+ * pipeline can apply its policies in every run. */
 static lapse_result is_applied(struct apply *apply, const struct policy *was, const struct policy *policy, bool *same)
 {
     struct policy as_was = *policy;
@@ -150,7 +150,7 @@ static bool affects_few(const struct apply *apply, const struct index_list *list
 }
 
 /* Revokes the grants under earlier versions that this version no longer allows. If many people may be affected,
- * movers.c does this instead, and counts them first. */
+ * movers.c revokes the grants instead, after it has counted the affected people. */
 static void revoke_disallowed(struct apply *apply, const struct policy *policy)
 {
     const struct index_list *list = index_find(apply->store, INDEX_POLICY, policy->name);
@@ -216,7 +216,8 @@ static lapse_result apply_policy(struct apply *apply)
     return result;
 }
 
-/* Grants under the policy remain valid. After the last policy is removed, the built-in rule applies again. */
+/* Grants under the policy remain valid. After the last policy is removed, the built-in rule, which requires one
+ * approver, applies again. */
 static lapse_result remove_policy(struct apply *apply)
 {
     const struct command *command = apply->command;
@@ -229,7 +230,7 @@ static lapse_result remove_policy(struct apply *apply)
         return lapse_ok();
     struct policy last = *was;
     last.removed = command->remove_policy.reason;
-    /* The reason is added to the stored size. */
+    /* The buffer must hold the stored policy plus the reason for its removal. */
     buf_init(&bytes, LIMIT_OBJECT_BYTES + LIMIT_REASON + 8);
     lapse_result result = policy_encode(&last, &bytes);
     CHECK(lapse_is_ok(result));

@@ -94,8 +94,8 @@ static void fill_from_rule(struct apply *apply, const struct policy_decision *de
     fill_patterns(&apply->store->policies->joined, rule, terms);
 }
 
-/* Applies the built-in rule. A request that names a policy is rejected, because a grant must never name a policy that
- * did not decide it. */
+/* Applies the built-in rule, which requires one approver if the cluster has no policies. A request that names a policy
+ * is rejected, because a grant must never name a policy that did not decide it. */
 static lapse_result decide_by_builtin_rule(struct apply *apply, struct grant *terms)
 {
     if (terms->policy.len > 0)

@@ -6,8 +6,8 @@
 
 /* Returns true if a rule may allow the caller a part of the subtree in `terms`. */
 bool policies_allow_part(const struct apply *apply, const struct grant *terms);
-/* Finds the rule that allows the request, and sets the members of `terms` that the rule determines. It never
- * shortens the request. Without any policy, the built-in rule requires one approver. Returns PERMISSION_DENIED,
+/* Finds the rule that allows the request, and sets the members of `terms` that the rule determines. It never shortens
+ * the requested duration. Without any policy, the built-in rule requires one approver. Returns PERMISSION_DENIED,
  * RESOURCE_EXHAUSTED or FAILED_PRECONDITION with a message that states what would be allowed. The slices are valid
  * until the next apply. */
 lapse_result policies_decide(struct apply *apply, struct grant *terms) LAPSE_MUST_USE;

@@ -1,10 +1,10 @@
 /* Counts the usage to which a policy's limits apply.
  *
- * The subject index lists all stored grants of a subject. Ended grants are removed after an hour, which is therefore
- * the longest window. There are no separate counters that could become inconsistent.
+ * The subject index lists all stored grants of a subject. Ended grants are removed after an hour, so the window of a
+ * policy's rate limit is at most one hour. There are no separate counters that could become inconsistent.
  *
- * Grants that extend one another form one access. They count once at any time, through the last of them that is under
- * this policy. The grants that a request extends do not count against it. */
+ * Grants that extend one another form one access. Such a series counts as one concurrent grant, represented by its last
+ * grant under this policy. The grants that a request extends do not count towards the limits for that request. */
 #include "store/policy/policy_usage.h"
 
 #include <stdlib.h>
@@ -33,7 +33,8 @@ static void count_end(struct usage_count *count, uint32_t slot)
     slot_read(count->store, slot, &grant);
     if (!resource_overlaps(grant.resource, count->request->terms->resource))
         return;
-    /* A grant that counts as ended before its final event is treated as having ended just now. */
+    /* A grant that has effectively ended, but whose final event is still pending, is treated as having ended just
+     * now. */
     int64_t since_ms = grant.ended_ms == 0 ? 0 : count->request->now_ms - grant.ended_ms;
     if (count->usage.since_end_ms < 0 || since_ms < count->usage.since_end_ms)
         count->usage.since_end_ms = since_ms;

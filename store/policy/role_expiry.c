@@ -1,15 +1,16 @@
-/* Each standing binding of the role approver, operator or auditor has an owner and an expiry.
+/* Each long-term assignment (binding) of the role approver, operator or auditor has an owner and an expiry.
  *
  *   bound --> in force --its expiry, or a campaign's deadline--+--> expired: the binding keeps its other roles
  *               ^  |                                           '--> kept, one day at a time, while it is the last
  *               '--' certified by another operator                  dependable operator
  *
- * A dependable operator is bound by full name (a group or a prefix may be empty), not temporarily, and is not locked.
- * No command removes the last one. An expiry removes one only if another has not itself expired, because it is unknown
- * which of several bindings that expire together is still usable.
+ * A "dependable operator" is not locked, and has the role by full name and not just temporarily. A group or prefix does
+ * not count, because it may have no members. No command removes the last dependable operator. An expiry removes a
+ * dependable operator only if another one has not expired, because the store cannot determine which of several
+ * operators whose roles expire together can still log in.
  *
- * The owner and expiry are stored in an object with the member's name. It changes together with the binding, and one
- * event reports both. */
+ * The owner and expiry are stored in an object with the member's name. That object changes together with the role
+ * assignment, and one event reports both changes. */
 #include "store/policy/role_expiry.h"
 
 #include "proto/grant/identifiers.h"
@@ -57,7 +58,7 @@ lapse_result role_expiries_permit_lock(struct apply *apply, struct slice person)
 
 /* --- Bindings ----------------------------------------------------------------------------------------------------- */
 
-/* Returns the expiry object of a binding that has an admin role, or NULL. */
+/* Returns the expiry object of a role assignment that has an admin role, or NULL. */
 static const struct object *find_in_force(const struct store *store, struct slice member)
 {
     return (roles_bound(&store->roles, member) & ADMIN_ROLE_MASK) != 0 ? role_expiries_find(store, member) : NULL;
@@ -110,8 +111,8 @@ lapse_result role_expiries_check(struct apply *apply, uint32_t roles)
     return refuse_last(apply, member);
 }
 
-/* Sets the expiry time. A binding without an owner gets the caller as its owner, or the member if the cluster itself
- * creates it. */
+/* Sets the expiry time. A role assignment without an owner gets the caller as its owner, or the member if the cluster
+ * itself creates the assignment. */
 static void set_expiry_time(const struct apply *apply, struct role_expiry *expiry, int64_t expires_ms)
 {
     expiry->expires_ms = expires_ms;
@@ -139,8 +140,8 @@ static struct role_expiry default_expiry(const struct apply *apply, struct slice
     return expiry;
 }
 
-/* Values that the command does not set stay unchanged, so a script that sets the same roles every night extends
- * nothing. */
+/* Values that the command does not set stay unchanged, so a script that sets the same roles every night does not
+ * postpone their expiry. */
 static struct role_expiry next_expiry(const struct apply *apply, struct slice member, const struct object *was)
 {
     const struct command *command = apply->command;
@@ -153,7 +154,8 @@ static struct role_expiry next_expiry(const struct apply *apply, struct slice me
     expiry.reason = command->set_role_expiry.reason.len > 0 ? command->set_role_expiry.reason : expiry.reason;
     if (command->set_role_expiry.expires_ms != 0)
         set_expiry_time(apply, &expiry, requested_expiry_ms(apply));
-    if (was != NULL && eligibility_is_own(apply, member)) /* Shortening one's own binding is not a certification. */
+    /* Shortening one's own role assignment does not count as a certification. */
+    if (was != NULL && eligibility_is_own(apply, member))
         expiry.revision = certified;
     return expiry;
 }
@@ -181,7 +183,7 @@ static const struct object *store_expiry(struct store *store, struct role_expiry
     return role_expiries_find(store, object.name);
 }
 
-/* Sets the binding. `ended` is the cause to report if the binding thereby loses its admin roles. */
+/* Sets the member's roles. `ended` is the cause to report if the member thereby loses its admin roles. */
 static void set_binding(struct apply *apply, enum store_event_type type, struct slice name, uint32_t roles,
                         struct slice scope, const char *ended)
 {
@@ -196,7 +198,7 @@ static void set_binding(struct apply *apply, enum store_event_type type, struct 
     roles_set(&store->roles, member, roles, slice_str(scope_buf), &store->sum);
     if ((roles & ADMIN_ROLE_MASK) != 0 && type != STORE_EVENT_INITIALIZED) {
         struct role_expiry expiry = next_expiry(apply, member, was);
-        if ((roles & ROLE_OPERATOR) == 0) /* Only the last operator's binding is kept past its expiry. */
+        if ((roles & ROLE_OPERATOR) == 0) /* Only the last operator's role assignment is kept past its expiry. */
             expiry.kept_until_ms = 0;
         emit_roles_event(apply, type, member, store_expiry(store, &expiry));
     } else if ((was = role_expiries_find(store, member)) != NULL) {

@@ -27,8 +27,8 @@ struct store_restore {
     struct store *store;
     struct buf pending;
     uint64_t offset;      /* Offset of the first pending byte. */
-    uint32_t last_field;  /* The last field number of the Snapshot message. */
-    lapse_result failure; /* Once set, it is returned by all later calls. */
+    uint32_t last_field;  /* The number of the Snapshot field that was read last. */
+    lapse_result failure; /* The first error. Once it is set, all later calls return it. */
     uint64_t n_roles, n_grants, n_keys, n_bulk_revocations, n_objects;
     struct restored_points points;
     struct grant_id last_id;
@@ -69,8 +69,8 @@ static const char *read_header(struct store_restore *restore, struct slice bytes
     struct store *store = restore->store;
     struct snapshot_header header = {0};
     bool is_known = snapshot_header_read(bytes, &header);
-    /* A snapshot from a newer version is not reported as corrupt, regardless of its content. The levels in earlier
-     * formats are meaningless. */
+    /* A snapshot from a newer version is not reported as corrupt, regardless of its content. The feature level in an
+     * older snapshot format is ignored, because it uses another numbering. */
     const bool is_newer = header.format_version >= SNAPSHOT_FORMAT_VERSION && header.level > level_newest();
     restore->newer_level = is_newer ? header.level : 0;
     if (!is_known || restore->newer_level != 0)

@@ -6,7 +6,8 @@
 
 #include "store/state/internal.h"
 
-/* Decodes one grant and validates it in isolation. pending_until_ms is the time that was requested. */
+/* Decodes one grant and validates it in isolation. The decoded `pending_until_ms` is the value from the request,
+ * without the default applied. */
 const char *snapshot_grant_decode(struct slice bytes, struct grant *grant);
 /* Adds the grant to the state, without its index entries, parent links and timer. */
 void snapshot_grant_insert(struct store *store, const struct grant *grant);

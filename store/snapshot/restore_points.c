@@ -1,6 +1,6 @@
-/* Points precede barriers, and barriers precede their receipts. Each record can therefore be validated when it is read,
- * except for the totals over a barrier's receipts. A new store allocates its items in order, so point `i` of a snapshot
- * is item i + 1. */
+/* In a snapshot, points precede barriers, and barriers precede their receipts. Each record can therefore be validated
+ * when it is read, except for the totals over a barrier's receipts. A new store allocates its items in order, so point
+ * `i` of a snapshot is item i + 1. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -104,8 +104,9 @@ static uint32_t find_point(const struct store *store, uint64_t revision)
 
 /* Barriers */
 
-/* The revocation of one grant has a track when there are points to confirm it, or when it ended tasks. Bulk revocations
- * and locks always have one. */
+/* Returns true if the barrier needs a track, which is the structure that holds its receipts. The revocation of one
+ * grant needs one if there are points to confirm it, or if it ended tasks. Bulk revocations and locks always need
+ * one. */
 static bool has_track(const struct disk_barrier *barrier)
 {
     return grant_id_is_zero(barrier->grant) || barrier->points > 0 || barrier->revision > barrier->id;
@@ -160,7 +161,7 @@ static void insert_track(struct store *store, uint32_t item, const struct disk_b
     barrier_at(barriers, item)->track = track;
     barriers->n_entries += weight;
     if (barrier->done_revision != 0)
-        return; /* restore_points_link() adds it to the list of completed barriers. */
+        return; /* restore_points_link() adds a completed barrier to its list later. */
     entry->unemitted = barrier->points == 0 ? NULL : mem_alloc(barrier->points * sizeof entry->unemitted[0]);
     barriers->n_open_entries += weight;
     barriers_append(barriers, &barriers->open, item);

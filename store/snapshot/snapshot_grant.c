@@ -34,13 +34,15 @@ static const char *check_rule(const struct grant *grant)
     good = good && (grant->responsible.len == 0) == (grant->responsible_by == RESPONSIBLE_BY_NONE) &&
            lapse_is_ok(kept_claims_validate(grant->claims, grant->n_claims, NULL));
     good = good && (grant->token_sha256.len == 0 || grant->activated_revision > 0);
-    /* A break-glass grant is never APPROVED with a later start. Its review opens in the command that decides it. */
+    /* A break-glass grant never stays APPROVED to wait for a later start, because its review opens in the command that
+     * approves it. */
     good = good && !(grant->break_glass && grant->state == GRANT_APPROVED);
     return good ? NULL : "a grant has invalid rule settings";
 }
 
-/* Each approval has its own revision, after that of the request. The last approval is the decision, unless the grant
- * was waiting for its subject's login. A single approval that is the decision is stored without its revision. */
+/* Each approval has its own revision, after that of the request. The last approval has the revision
+ * `approved_revision`, unless the grant then waited for its subject's login. A grant's only approval is stored without
+ * its revision if that equals `approved_revision`. */
 static const char *check_approvals(struct grant *grant)
 {
     uint64_t before = grant->requested_revision;

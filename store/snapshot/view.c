@@ -1,8 +1,8 @@
-/* Frozen views, and the snapshots that are written from them.
+/* Frozen views, which are read-only, copy-on-write images of the store, and the snapshots that are written from them.
  *
  * Freezing copies three directories (slabs of records, chunks of strings, segments of request keys) and the few role
- * bindings. The memory that the directories point to stays in place until the thaw. The reader accesses nothing else,
- * so it needs no lock:
+ * assignments. The memory that the directories point to stays in place until the view is released. The reader accesses
+ * nothing else, so it needs no lock:
  *
  *   store's thread    freeze ....... applies; copies changed slabs, keeps released strings ....... free
  *   reader's thread          read, read, read, ... done
@@ -39,7 +39,7 @@ struct sorted_grant {
 };
 
 struct store_view {
-    struct store *store; /* Only the store's thread may access it. */
+    struct store *store; /* Only the store's thread may access the store. */
     /* The frozen state. */
     uint64_t revision, epoch;
     uint32_t level;
@@ -54,12 +54,12 @@ struct store_view {
     uint8_t **chunks;
     struct key_segment **keys;
     uint32_t first_key, n_keys;
-    struct roles roles;          /* A copy. */
+    struct roles roles;          /* A copy of the store's role assignments. */
     struct buf bulk_revocations; /* The encoded records, which are few and small. */
     size_t bulk_revocation_ends[LIMIT_BULK_REVOCATIONS];
     uint32_t n_bulk_revocations;
     struct points_view points;
-    struct held_object **objects; /* Shared with the store. */
+    struct held_object **objects; /* The objects, which are shared with the store instead of copied. */
     uint32_t n_objects;
     struct chain_head chain;
     /* The reader's position. */
@@ -202,14 +202,14 @@ static void put_terms(struct wire_writer *writer, const struct record *record, u
     pair_split(string_at(chunks, record->justification_and_task), &own.justification, &own.task);
     size_t mark = wire_begin(writer, DISK_GRANT_TERMS);
     terms_write_own(writer, &own);
-    /* The shared part is already in its canonical encoding. */
+    /* The parameters that many grants share are already stored in their canonical encoding. */
     if (!writer->failed && !lapse_is_ok(buf_append(writer->out, shared.data, shared.len)))
         writer->failed = true;
     wire_end(writer, mark);
 }
 
-/* The revision of a single approval is omitted if it equals approved_revision. They differ only if the grant was
- * waiting for its subject's login. */
+/* The revision of a single approval is omitted if it equals approved_revision. The two revisions differ only if the
+ * grant was waiting for its subject's login. */
 static void read_approvals(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
                            struct grant *grant)
 {
@@ -230,7 +230,7 @@ static void put_grant(struct wire_writer *writer, const struct store_view *view,
     uint8_t *const *chunks = view->chunks;
     const struct record *record = record_at(view->slabs, slot);
     const struct extra_approvals *extra = extra_approvals_view_find(&view->extra_approvals, slot);
-    struct grant grant; /* Only the members other than the parameters are set. */
+    struct grant grant; /* The grant's requested parameters stay unset here, because put_terms() writes them. */
     grant.id = record->id;
     grant.state = (enum grant_state)record->state;
     grant.requester = string_at(chunks, record->requester);

@@ -1,4 +1,5 @@
-/* The points, barriers and sessions of a frozen view, and the functions that write them. Internal to store/.
+/* The points, barriers and sessions of a frozen view (a snapshot in progress), and the functions that write them.
+ * Internal to store/.
  *
  * The view has copies of four slab directories. The store copies a block of receipts before changing it. */
 #ifndef LAPSE_STORE_SNAPSHOT_VIEW_POINTS_H
@@ -32,11 +33,11 @@ struct points_view {
     struct batch *batches;
 };
 
-/* Call these functions on the store's thread. */
+/* Call points_view_freeze() and points_view_thaw() on the store's thread. */
 void points_view_freeze(struct points_view *view, struct store *store);
 void points_view_thaw(struct points_view *view, struct store *store);
 
-/* Call this function once on the reader's thread, before anything is written. All counts are known afterwards. */
+/* Call this function once on the reader's thread, before anything is written. It also sets the view's record counts. */
 void points_view_sort(struct points_view *view);
 void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *const *chunks,
                            struct wire_writer *writer);

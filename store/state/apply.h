@@ -20,24 +20,25 @@ struct apply {
     bool is_dry_run;          /* A dry run by store_would_change(): nothing may change. */
     bool waits;               /* The request waits for its subject's first login. */
     string_id arrived;        /* The person whose groups have just become known, or 0. */
-    struct slice eligibility; /* The eligibility that the request's rule required. */
+    struct slice eligibility; /* The name of the eligibility that satisfied the request's rule. */
     /* For previews and requests by an enforcement point (store/operations/presenters.h). A slot of 0 means none. */
-    uint32_t token_slot;            /* The grant whose token the requester presented. */
-    uint32_t stopped_slot;          /* An equivalent grant that another principal denied or revoked. */
-    bool previews;                  /* Skip the rule's conditions on time, uses, binding and strings. */
-    bool any_login;                 /* Also skip the rule's conditions on the login. */
+    uint32_t token_slot;   /* The grant whose token the requester presented. */
+    uint32_t stopped_slot; /* An earlier grant for the same access that another principal denied or revoked. */
+    bool previews;         /* A preview: skip the rule's conditions on time, uses, binding, justification and ticket. */
+    bool any_login;        /* Also skip the rule's conditions on the login. */
     const struct policy_rule *rule; /* The rule that allowed the request; NULL for the built-in rule. */
     bool records_refusal;           /* The request is rejected, and its task records the refusal. */
-    bool is_item;                   /* An item of a change set, which revokes grants after its last item. */
-    bool rehearses;                 /* The item will be rolled back, so its events are not emitted. */
-    /* The barrier that the command's events refer to, with the number of enforcement points that it waits for. The
-     * ID is 0 while no barrier is announced. */
+    bool is_item;   /* The command is an item of a change set, so revocations are deferred until after the last item. */
+    bool rehearses; /* The item will be rolled back, so its events are not emitted. */
+    /* The barrier that the command's events refer to, with the number of enforcement points that it waits for. The ID
+     * is 0 while no barrier has been prepared with barrier_announce(). */
     struct {
         uint64_t id;
         bool counted;
         uint32_t points;
     } barrier;
-    /* The last result of selection_was_checked(), for the next check-only point with the same scope. */
+    /* The last result of selection_was_checked(), cached for the next enforcement point that only checks access and has
+     * the same scope. */
     struct {
         uint64_t barrier;
         string_id scope;

@@ -6,7 +6,8 @@
 #include "base/check.h"
 #include "proto/grant/hash.h"
 
-/* IDs are revisions, which are dense and cannot be chosen by a caller. */
+/* A barrier's ID serves as its own hash, because IDs are revisions, which are dense and cannot be chosen by a
+ * caller. */
 static uint64_t hash_item(const void *owner, uint32_t item)
 {
     return u48_get(barrier_at(owner, item)->id);
@@ -49,7 +50,8 @@ size_t barriers_bytes(const struct barriers *barriers)
 
 void barriers_freeze(struct barriers *barriers)
 {
-    /* From now on, all retired blocks belong to the new view. */
+    /* Free the blocks that were kept for the previous snapshot, so that all blocks set aside from now on belong to the
+     * new one. */
     barriers_drain(barriers, UINT32_MAX);
     barriers->frozen = true;
     barriers->generation++;
@@ -146,7 +148,8 @@ void track_count(struct track_item *track, uint64_t barrier, uint32_t position, 
     digest_add(sum, digest);
 }
 
-/* The finalizer of MurmurHash3. Sums of these values distinguish sets of revisions. */
+/* The finalizer of MurmurHash3. Unlike a sum of revisions, a sum of these hashes is almost certainly different for
+ * different sets of points. */
 uint64_t receipt_member(uint64_t revision)
 {
     revision = (revision ^ revision >> 33) * 0xFF51AFD7ED558CCDULL;

@@ -6,9 +6,9 @@
  *                        ^
  *   barrier_begin -------'  (a bulk revocation in progress)
  *
- * A barrier with enforcement points also has a track. The track has one entry ("place") for each point that was in
- * scope, in order of registration. Each list is in insertion order: open barriers by ID, and the others by the revision
- * at which they completed. */
+ * A barrier with enforcement points also has a "track", which holds one receipt entry for each point that was in scope,
+ * in order of registration. The three lists of barriers are in insertion order: open barriers by ID, and plain and kept
+ * barriers by the revision at which they completed. */
 #ifndef LAPSE_STORE_STATE_BARRIERS_H
 #define LAPSE_STORE_STATE_BARRIERS_H
 
@@ -29,7 +29,7 @@ struct receipt_entry {
 };
 _Static_assert(sizeof(struct receipt_entry) == 24, "the store keeps up to a million receipts");
 
-/* The entries of a track. A block is copied before it is changed while a view reads it. */
+/* The receipt entries of one barrier. A block is copied before it is changed while a snapshot in progress reads it. */
 struct receipt_block {
     uint32_t generation;
     uint32_t n;
@@ -40,14 +40,15 @@ struct track_item {
     uint32_t next;  /* Link in the free list. */
     uint32_t older; /* Link in the list of open barriers; derived. */
     /* Replicated state. */
-    struct u48 revision; /* 0 while a bulk revocation is in progress. */
+    struct u48 revision; /* The revision that points must confirm; 0 while a bulk revocation is in progress. */
     struct u48 done_ms, done_revision;
     string_id selector; /* An encoded lapse.disk.v1.Selector, or 0 if the barrier selects its grant. */
     uint32_t counts[RECEIPT_RECEIVED + 1]; /* Entries by level; index 0 counts those without a receipt. */
     uint32_t not_ended;                    /* Number of entries with `not_ended` set. */
     uint32_t emitted;                      /* Number of receipts already emitted; 0 once the barrier is complete. */
-    uint64_t members;                      /* Represents the set of points in scope in the digest. */
-    struct receipt_block *block;           /* NULL if no point is in scope, or if the points are not known yet. */
+    uint64_t members; /* A hash of the set of points in scope, which stands for that set in the store's digest. */
+    /* The receipt entries; NULL if no point is in scope, or if the points are not known yet. */
+    struct receipt_block *block;
     /* Derived data. */
     uint32_t *unemitted; /* While the barrier is open: the positions of the receipts that have not been emitted. */
     struct store_digest receipts_sum; /* Sum of the receipts' digests, so that they are removed in one step. */
@@ -59,13 +60,13 @@ struct barrier_item {
     uint32_t next;  /* Link in the hash chain of IDs. */
     uint32_t newer; /* Link in the barrier's list; derived. */
     /* Replicated state. */
-    uint32_t track; /* 0 for a plain barrier. */
+    uint32_t track; /* The barrier's item in `tracks`, which holds its receipts; 0 if it has none. */
     string_id scope;
     struct grant_id grant;
     struct u48 id, time_ms;
     uint32_t grants : 28;
     uint32_t outcome : 2;    /* enum outcome, at the time of completion. */
-    uint32_t check_only : 1; /* A check-only point may have admitted the access. */
+    uint32_t check_only : 1; /* A point that only checks access may have admitted the revoked access. */
     uint32_t untracked : 1;
 };
 _Static_assert(sizeof(struct barrier_item) == 48, "the store keeps one barrier for each revocation");
@@ -78,13 +79,13 @@ struct barriers {
     struct slabs items, tracks;
     struct table table; /* By ID. */
     struct barrier_list open, kept, plain;
-    uint32_t n_entries;      /* Number of entries in all tracks. An empty track counts as one. */
-    uint32_t n_open_entries; /* The same count for open barriers only. */
+    uint32_t n_entries;      /* Number of receipt entries of all barriers. A track without entries counts as one. */
+    uint32_t n_open_entries; /* Number of receipt entries of open barriers, counted like `n_entries`. */
     uint32_t *matched;       /* Scratch array of point items. */
     uint32_t matched_capacity;
     uint32_t generation;
     bool frozen;
-    struct receipt_block **aside; /* Replaced blocks that the current or last view refers to. */
+    struct receipt_block **aside; /* Replaced blocks of receipts that the current or last snapshot view refers to. */
     uint32_t n_aside, aside_capacity;
 };
 
@@ -93,7 +94,7 @@ void barriers_free(struct barriers *barriers);
 size_t barriers_bytes(const struct barriers *barriers);
 void barriers_freeze(struct barriers *barriers);
 void barriers_thaw(struct barriers *barriers);
-/* Frees at most `max` of the blocks that were kept for the last view. */
+/* Frees at most `max` of the blocks that were kept for the last snapshot. */
 void barriers_drain(struct barriers *barriers, uint32_t max);
 
 static inline struct barrier_item *barrier_at(const struct barriers *barriers, uint32_t item)
@@ -117,7 +118,7 @@ uint32_t track_count_unemitted(const struct track_item *track);
  * `counts[0]`. */
 void track_count(struct track_item *track, uint64_t barrier, uint32_t position, uint8_t *const *chunks,
                  struct store_digest *sum);
-/* Returns one point's contribution to `members`. */
+/* Returns one point's contribution to track_item.members, the hash of the points in a barrier's scope. */
 uint64_t receipt_member(uint64_t revision);
 
 void barrier_read(const struct barriers *barriers, uint32_t item, uint8_t *const *chunks, struct barrier *barrier);

@@ -9,22 +9,24 @@
 /* The scan method of a bulk revocation. It is replicated state, and therefore part of snapshots. */
 enum bulk_revocation_method {
     BULK_REVOCATION_QUEUED = 0,
-    BULK_REVOCATION_COLLECTING = 1, /* Scans all live grants; `left` slices remain. */
+    BULK_REVOCATION_COLLECTING = 1, /* Scans all live grants to collect the matches; `left` steps remain. */
     BULK_REVOCATION_REVOKING = 2,   /* Revokes the collected grants in request order. */
     BULK_REVOCATION_BY_PARENT = 3,  /* Follows the children of filter.parent. */
-    BULK_REVOCATION_BY_INDEX = 4    /* Plus an enum index_kind: follows that index list. */
+    /* Follows an index list; the value is BULK_REVOCATION_BY_INDEX plus the enum index_kind. */
+    BULK_REVOCATION_BY_INDEX = 4
 };
 
 #define BULK_REVOCATION_NAMES_MAX 33u
 
-/* All names of a person when the bulk revocation began. Later changes of accounts must not change its matches. */
+/* All names of a person when the bulk revocation began. Later changes of accounts must not change which grants the bulk
+ * revocation matches. */
 struct bulk_revocation_names {
     string_id names[BULK_REVOCATION_NAMES_MAX];
-    uint32_t n; /* 0: the filter does not have this member. */
+    uint32_t n; /* Number of names; 0 if the filter does not name this person. */
 };
 
 struct bulk_revocation_entry {
-    uint64_t id; /* The revision at which it started. */
+    uint64_t id; /* The revision at which the bulk revocation started. */
     string_id subject, resource, requester, approver, ticket, policy, binding, label, person, responsible, by, reason;
     struct bulk_revocation_names person_names, responsible_names;
     struct grant_id parent, task_id;
@@ -32,14 +34,17 @@ struct bulk_revocation_entry {
     uint64_t policy_version;
     bool disallowed; /* Covers only grants that the filter's policy would no longer allow. */
     uint32_t method, left;
-    uint64_t after;          /* On a list: the sort key of the last examined grant (see bulk_revocation_walk.c). */
+    /* When an index list is scanned, the sort key of the last examined grant (see bulk_revocation_walk.c). */
+    uint64_t after;
     uint64_t grants;         /* Number of grants revoked so far, including descendants. */
-    struct store_digest sum; /* Its contribution to the store's digest. */
+    struct store_digest sum; /* This entry's contribution to the store's digest. */
 };
 
-/* This process's position in the bulk revocation in progress. It is not replicated state; a restore derives it. */
+/* This process's position in the bulk revocation in progress. The position is not replicated state, and is recomputed
+ * after a restore. */
 struct bulk_revocation_walk {
-    /* On a list: the next slot to examine, or 0 at the end. While collecting: the first slot not yet collected. */
+    /* When an index list is scanned, the next slot to examine, or 0 at the end. When all live grants are scanned, the
+     * first slot not yet collected. */
     uint32_t next;
     struct bulk_revocation_run *runs;
     uint32_t n_runs;

@@ -10,7 +10,7 @@
 #include "store/state/records.h"
 #include "store/store.h"
 
-/* Seeds that give equal bytes in different parts different hashes. */
+/* Hash seeds, one for each part of the state, so that equal bytes in different parts have different hashes. */
 enum digest_part {
     DIGEST_GRANT_TERMS = 1,
     DIGEST_GRANT_NUMBERS = 2,
@@ -56,16 +56,17 @@ static inline void digest_put_string(struct digest_message *message, uint8_t *co
 }
 struct store_digest digest_of_message(enum digest_part part, const struct digest_message *message);
 
-/* A grant has four parts: its immutable parameters, its numeric fields (which change with each event), its first
- * approval, and the actor and reason of its final state. The last two are added when they occur. Further approvals are
- * stored in an extra entry, which is a separate part (extra_approvals.h). */
+/* A grant contributes four parts to the digest: its immutable parameters, its numeric fields (which change with each
+ * event), its first approval, and the actor and reason of its final state. The approval and the final state are added
+ * to the digest when they occur. Further approvals are stored in an extra entry, which is a separate part
+ * (extra_approvals.h). */
 struct store_digest digest_grant_terms(const struct record *record, uint8_t *const *chunks);
 struct store_digest digest_grant_numbers(const struct record *record);
 struct store_digest digest_grant_approval(const struct record *record, uint8_t *const *chunks);
 struct store_digest digest_grant_ending(const struct record *record, uint8_t *const *chunks);
 /* Returns zero for a grant without recorded use. */
 struct store_digest digest_grant_use(const struct record *record);
-/* Returns the sum of all parts of the grant, excluding its extra entry. */
+/* Returns the sum of the hashes of all parts of the grant, excluding its entry in extra_approvals.h. */
 struct store_digest digest_grant(const struct record *record, uint8_t *const *chunks);
 
 #endif

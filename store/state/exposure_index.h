@@ -9,18 +9,20 @@ struct object;
 struct store;
 
 struct exposure_index {
-    struct order decoded; /* struct exposure pointers, in the order of the objects */
-    struct order pins;    /* hashes of the grant and task IDs that exposures name, sorted, with duplicates */
+    struct order decoded; /* Pointers to the decoded exposures, in the order of their objects. */
+    struct order pins;    /* Hashes of the grant and task IDs that exposures name, sorted, with duplicates. */
     uint32_t n_open;
 };
 
-/* Returns true if operators see the exposure. An attested session stays in the table while its point reports it. */
+/* Returns true if operators see the exposure. An exposure that an operator has attested is hidden, but stays in the
+ * table while its point still reports the session. */
 static inline bool exposure_is_open(const struct exposure *exposure)
 {
     return exposure->resolution == 0 && exposure->kind != EXPOSURE_CHECK_ONLY;
 }
 
-/* Call these after an object was put into the table, and before it is removed. */
+/* Call exposure_index_add() after an object was put into the table, and exposure_index_remove() before it is
+ * removed. */
 void exposure_index_add(struct store *store, const struct object *object);
 void exposure_index_remove(struct store *store, const struct object *object);
 void exposure_index_free(struct exposure_index *index);
@@ -28,7 +30,8 @@ size_t exposure_index_bytes(const struct exposure_index *index);
 
 /* Returns the exposure of the object at position `i`, or NULL past the last. It is valid until that object changes. */
 const struct exposure *exposure_index_at(const struct exposure_index *index, uint32_t i);
-/* Returns true if an exposure names this grant or task. The store must then keep it. */
+/* Returns true if an exposure names this grant or task. The store must then keep the grant or task beyond its retention
+ * period. */
 bool exposure_index_pins(const struct exposure_index *index, struct grant_id id);
 
 #endif

@@ -142,7 +142,7 @@ static void add_first(struct store *store, uint32_t slot, const struct grant_app
     record->n_approvals = 1;
     digest_add(&store->sum, digest_grant_approval(record, store->strings.chunks));
     if (last)
-        return; /* The approval's revision is the record's approved_revision. */
+        return; /* A sole approval needs no extra entry, because its revision is the record's approved_revision. */
     struct extra_approvals *extra = begin_edit(store, slot);
     extra->first_revision = u48_of(approval->revision);
     end_edit(store, extra);

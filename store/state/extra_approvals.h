@@ -57,8 +57,8 @@ struct list_node *extra_approvals_node(const struct store *store, uint32_t slot,
 void extra_approvals_drop(struct store *store, uint32_t slot);
 
 /* Adds an approval to a grant that has fewer than LIMIT_APPROVALS. `last` is true if this approval decides the request.
- * The record's numeric fields must be out of the digest (transition_edit). The caller sets approved_revision and adds
- * the approval to the index. */
+ * Call transition_edit() first, which subtracts the record's numeric fields from the store's digest. The caller sets
+ * approved_revision and adds the approval to the index. */
 void approvals_add(struct store *store, uint32_t slot, const struct grant_approval *approval, bool last);
 /* Returns approval `i` of a record in a store or in a view. `extra` is the record's entry, or NULL. */
 struct approval approval_of(const struct record *record, const struct extra_approvals *extra, uint32_t i);
@@ -73,7 +73,7 @@ void extra_approvals_set_token(struct store *store, uint32_t slot, struct slice 
 /* Returns the token's hash (32 bytes), or an empty slice. */
 struct slice extra_approvals_token(const struct store *store, uint32_t slot);
 
-/* The entries of a frozen view. The reader's thread sorts them by slot. */
+/* The entries as seen by a snapshot in progress. The reader's thread sorts them by slot. */
 struct extra_approvals_view {
     uint8_t **directory;
     uint32_t n_slabs, n_items;

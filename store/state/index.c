@@ -10,7 +10,7 @@
 
 static uint64_t hash_list(const struct store *store, uint32_t kind, string_id string)
 {
-    /* These are small internal numbers that a caller cannot choose. */
+    /* The kind and the string ID are small internal numbers that a caller cannot choose. */
     return XXH3_64bits_withSeed(&(uint32_t[]){kind, string}, 2 * sizeof(uint32_t), store->seed);
 }
 

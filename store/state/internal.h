@@ -37,15 +37,16 @@ enum index_kind {
     INDEX_RESOURCE,
     INDEX_TICKET,
     INDEX_POLICY,
-    INDEX_APPROVER, /* One link for each approval: the first is here, the others are in the extra entry. */
+    /* A grant has one link per approval: the first in struct links, and the others in struct extra_approvals. */
+    INDEX_APPROVER,
     INDEX_KINDS
 };
 
-/* The derived data of a slot. Views do not read it, so it is never copied. */
+/* The index links and flags of a grant. Snapshots do not read this derived data, so it is never copied. */
 struct links {
     uint32_t next_id;                 /* Link in the hash chain of IDs, or in the free list. */
     uint32_t timer : 28;              /* Position in a heap (see timers.c). */
-    uint32_t has_responsible : 1;     /* The grant's shared parameters name a responsible person. */
+    uint32_t has_responsible : 1;     /* The grant has a responsible person. */
     uint32_t has_relatives : 1;       /* The grant has a struct parent_entry. */
     uint32_t has_extra_approvals : 1; /* See extra_approvals.h. */
     struct list_node index[INDEX_KINDS];
@@ -88,7 +89,7 @@ struct heap {
 
 enum heap_kind {
     HEAP_LIVE, /* Timeouts, activations, deadlines, and ended parents that still have live children. */
-    HEAP_ENDED /* Ended grants that may be removed, by the time at which they ended. */
+    HEAP_ENDED /* Ended grants that may be removed, ordered by the time at which they ended. */
 };
 
 /* The live grants that give a role, by subject (store/lookup/role_grants.c). */
@@ -149,8 +150,8 @@ struct store {
     struct heap heaps[2];
     uint32_t states[GRANT_TIMED_OUT + 1]; /* Number of grants in each state. */
     uint32_t locked_logins;
-    struct login_shares *login_shares;          /* NULL before the first login. */
-    uint32_t other_names;                       /* Number of additional names that people have in their certificates. */
+    struct login_shares *login_shares; /* NULL before the first login. */
+    uint32_t other_names;              /* Number of certificate names that are linked to people as additional names. */
     uint32_t locked_subjects, locked_resources; /* Number of locks of each kind. */
     struct role_grants role_grants;
     struct task_grants task_grants;
@@ -160,9 +161,10 @@ struct store {
     struct store_view *view;
     struct buf scratch;
     struct buf event_buf; /* The encoding of the event that is being emitted. */
-    struct buf receipts;  /* The encoded receipts of that event. */
+    struct buf receipts;  /* The encoded receipts of the event that is being emitted. */
 
-    /* Indexes over objects and tokens. Each belongs to the module of the same name, and is NULL until it is needed. */
+    /* Indexes over objects and tokens. Each index belongs to the module of the same name, and is NULL until it is
+     * needed. */
     struct policy_index *policies;
     struct review_index *reviews;
     struct eligibility_index *eligibility;
@@ -203,14 +205,15 @@ void slot_release(struct store *store, uint32_t slot);
 void slot_mark_live(struct store *store, uint32_t slot, bool live);
 /* Returns the first slot from `from` on that holds a live grant, or 0. */
 uint32_t slot_next_live(const struct store *store, uint32_t from);
-/* Fills a new record with the grant's parameters. The requester is passed separately, because it is not one of them. */
+/* Fills a new record with the grant's parameters. The requester is passed separately, because it is not one of the
+ * requested parameters. */
 void slot_set_terms(struct store *store, uint32_t slot, const struct grant *terms, struct slice requester);
 /* Sets the actor that ended the grant, and the reason. */
 void slot_set_ending(struct store *store, uint32_t slot, struct slice ended_by, struct slice reason);
 /* Reads the whole grant. Its slices are valid until the next apply. */
 void slot_read(const struct store *store, uint32_t slot, struct grant *grant);
-/* Reads only the parameters that grants share: limits, actions, parent, and the values that the policy rule determines.
- * The slices are valid until the next apply. */
+/* Reads only the parameters that are stored once for many grants: limits, actions, parent, and the values that the
+ * policy rule determines. The slices are valid until the next apply. */
 void slot_read_shared(const struct store *store, uint32_t slot, struct grant *terms);
 /* Returns the person responsible for the grant, or an empty slice. It is valid until the next apply. */
 struct slice slot_responsible(const struct store *store, uint32_t slot);
@@ -228,9 +231,9 @@ void index_add_approval(struct store *store, uint32_t slot, uint32_t approval);
 void index_remove_all(struct store *store, uint32_t slot);
 /* Returns the list of grants that have this string in this field, or NULL if there are none. */
 const struct index_list *index_find(const struct store *store, enum index_kind kind, struct slice text);
-/* Returns the INDEX_POLICY list with the smallest name that is not less than `policy` or, with `behind`, greater than
- * it. Returns NULL if there is none. Grants without a policy also have a list, so these lists together contain all
- * grants. */
+/* Returns the INDEX_POLICY list with the smallest name that is not less than `policy` or, if `behind` is true, greater
+ * than `policy`. Returns NULL if there is none. Grants without a policy also have a list, so these lists together
+ * contain all grants. */
 const struct index_list *index_policy_from(const struct store *store, struct slice policy, bool behind);
 /* Visits the grants whose resource overlaps `scope`, in the same order on all nodes. It may visit a grant more than
  * once. Returns false if the visitor has returned false, or if there are more than `max` visits to make. */
@@ -240,8 +243,8 @@ bool index_visit_scope(const struct store *store, struct slice scope, uint32_t m
 bool index_holds(const struct store *store, enum index_kind kind, string_id string, uint32_t slot);
 /* Returns the next slot in the list of `list_string`, or 0 at the end. */
 uint32_t index_next(const struct store *store, enum index_kind kind, string_id list_string, uint32_t slot);
-/* Returns the revision by which the list of `string` is sorted in ascending order: that of the request, or of that
- * approver's approval. */
+/* Returns the grant's sort key in the list of `string`. The key is the revision of the request or, in an approver's
+ * list, of that approver's approval. */
 uint64_t index_order(const struct store *store, enum index_kind kind, string_id string, uint32_t slot);
 
 /* parent_index.c */

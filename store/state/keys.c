@@ -58,7 +58,7 @@ static uint32_t segment_number(const struct keys *keys, uint32_t by_age)
     return keys->order[(keys->order_first + by_age) % keys->order_capacity];
 }
 
-/* Both arrays grow together, so that the ring can hold the number of every segment. */
+/* `segments` and `order` grow together, so that the ring can hold the number of every segment. */
 static void grow_arrays(struct keys *keys)
 {
     uint32_t old = keys->order_capacity, capacity = old == 0 ? 16 : old * 2;
@@ -78,7 +78,8 @@ static void add_segment(struct keys *keys)
 {
     if (keys->n_segments == keys->order_capacity)
         grow_arrays(keys);
-    /* Numbers are released in the order of their allocation, so a free number follows the newest one. */
+    /* Segment numbers are released in the order of their allocation, so the search for a free number starts after that
+     * of the newest segment. */
     uint32_t number =
         keys->n_segments == 0 ? 0 : (segment_number(keys, keys->n_segments - 1) + 1) % keys->order_capacity;
     while (keys->segments[number] != NULL)

@@ -1,17 +1,18 @@
-/* Idempotency: the outcomes of the latest commands that had a request key. The oldest are evicted first. Internal to
- * store/.
+/* Idempotency: the outcomes of the latest commands that had a request key (idempotency key). The oldest outcomes are
+ * evicted first. Internal to store/.
  *
- * Entries are appended to segments and never overwritten, so a frozen view reads them in place. A segment that becomes
- * empty while a view exists is kept until the thaw. A key that is older than its window counts as absent, although its
- * entry may remain a little longer. Only a few entries are removed at a time, so that the first command after a long
- * pause is not delayed. */
+ * Entries are appended to segments and never overwritten, so a frozen view (a snapshot in progress) reads them in
+ * place. A segment that becomes empty while a view exists is kept until the view is released. A key that is older than
+ * the period in which retries are recognized counts as absent, although its entry may remain a little longer. Only a
+ * few entries are removed at a time, so that the first command after a long pause is not delayed. */
 #ifndef LAPSE_STORE_STATE_KEYS_H
 #define LAPSE_STORE_STATE_KEYS_H
 
 #include "store/memory/table.h"
 #include "store/state/digest.h"
 
-/* Entries per segment. They fill just under 14 KiB, the largest size class of malloc without a page of padding. */
+/* Entries per segment. A segment then takes just under 14 KiB, the largest size class of malloc without a page of
+ * padding. */
 #define KEY_SEGMENT 275u
 
 /* Only `next` changes after the entry is written. */
@@ -29,7 +30,8 @@ struct key_segment {
 };
 
 struct keys {
-    struct key_segment **segments; /* By number; item = number * KEY_SEGMENT + position + 1. */
+    /* Indexed by segment number. An entry's item is number * KEY_SEGMENT + position + 1. */
+    struct key_segment **segments;
     uint32_t segments_capacity;
     uint32_t *order; /* A ring of segment numbers, oldest first. */
     uint32_t order_capacity, order_first, n_segments;
@@ -46,7 +48,7 @@ struct keys {
 void keys_init(struct keys *keys, uint32_t max, uint64_t seed);
 void keys_free(struct keys *keys);
 
-/* Returns the entry of `key`, or NULL if there is none within the window at `now_ms`. */
+/* Returns the entry of `key`, or NULL if there is none or it is too old for a retry at `now_ms`. */
 const struct key_entry *keys_find(const struct keys *keys, const struct request_key *key, int64_t now_ms);
 /* Starts prefetching for a later keys_find(). */
 struct table_path keys_path(const struct keys *keys, const struct request_key *key);
@@ -54,12 +56,12 @@ struct table_path keys_path(const struct keys *keys, const struct request_key *k
 const struct key_entry *keys_newest(const struct keys *keys);
 /* Appends an entry and adds its digest to `sum`. The caller must have freed capacity with keys_evict(). */
 void keys_append(struct keys *keys, const struct key_entry *entry, struct store_digest *sum);
-/* Evicts the oldest entries until at most `max - n_free` remain, and then up to `extra` entries that are older than the
- * window. */
+/* Evicts the oldest entries until at most `max - n_free` remain, and then up to `extra` entries that are too old for a
+ * retry. */
 void keys_evict(struct keys *keys, uint32_t n_free, uint32_t extra, int64_t now_ms, struct store_digest *sum);
 
-/* Returns the segments that hold entries, oldest first. A view needs them in addition to `first` and `n`. The caller of
- * keys_thaw() frees the returned array. */
+/* Returns the segments that hold entries, oldest first. A snapshot view needs the segments in addition to `first` and
+ * `n`. The caller of keys_thaw() frees the returned array. */
 struct key_segment **keys_freeze(struct keys *keys);
 void keys_thaw(struct keys *keys);
 

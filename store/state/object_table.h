@@ -8,7 +8,8 @@
 
 struct held_object {
     struct object object;
-    uint32_t refs;  /* References from the table and from a view. Only the store's thread accesses it. */
+    /* Counts references from the table and from a snapshot view. Only the store's thread accesses the count. */
+    uint32_t refs;
     uint32_t position; /* Position in the heap, or 0 if the object is not in it. */
     uint8_t bytes[];
 };
@@ -53,8 +54,8 @@ const struct object *object_next_due(const struct object_table *table);
 size_t object_table_bytes(const struct object_table *table);
 void object_journal_free(struct object_journal *journal);
 
-/* Returns all objects for a view, ordered by kind and name. They are shared with the table and must be released on the
- * store's thread. */
+/* Returns all objects for a snapshot, ordered by kind and name. The objects are shared with the table and must be
+ * released on the store's thread. */
 struct held_object **object_table_freeze(const struct object_table *table, uint32_t *n);
 void object_table_thaw(struct held_object **held, uint32_t n);
 

@@ -155,11 +155,11 @@ static void set_listed(struct points *points, uint8_t *const *chunks, uint32_t i
 
 /* --- Finding the points that guard a resource --------------------------------------------------------------------- */
 
-/* If the patterns yield more than one in this many of all points, scanning all points is faster than sorting the
- * candidates. */
+/* If the index of patterns yields more than 1/SORTED_SHARE of all points, scanning all points is faster than sorting
+ * the candidates. */
 #define SORTED_SHARE 16u
 
-/* The items that were found by their patterns. If `items` is NULL, they are only counted. */
+/* The items that were found by their patterns. If `items` is NULL, the matches are only counted. */
 struct found {
     uint32_t *items;
     uint32_t n;

@@ -1,7 +1,7 @@
 /* The registered instances of enforcement points, and removed instances that receipts still refer to. Internal to
  * store/.
  *
- *   LIVE --fence--> FENCED --deregister--> OVER --its last receipt is removed--> (freed)
+ *   LIVE --fence--> FENCED --deregister--> DEREGISTERED --its last receipt is removed--> (freed)
  *     '--------------deregister------------'
  *
  * Registered instances (LIVE, FENCED) are kept in sorted lists, so that no command has to scan all of them. */
@@ -20,20 +20,21 @@ enum point_state { POINT_LIVE = 1, POINT_FENCED = 2, POINT_DEREGISTERED = 3 };
 struct point_use {
     uint64_t sequence;
     uint64_t through_ms, lost_ms;
-    uint64_t paid_ms;  /* The point has spent the credit for records that it earns up to this time. */
+    uint64_t paid_ms;  /* For the rate limit on usage records: the point has consumed its allowance up to this time. */
     uint64_t complete; /* 0 or 1 */
 };
 
 struct point_item {
     uint32_t next; /* Link in the hash chain of instances. */
-    /* The members that a lookup reads are next to the link, because with many points each cache line is a miss. */
+    /* The members that a lookup reads are next to `next`, because with many points each additional cache line causes a
+     * cache miss. */
     struct random_id instance;
     uint8_t state;       /* enum point_state, or 0 if the item is free. */
     uint8_t termination; /* enum termination_mode */
     struct u48 revision;
     /* Derived data, written in place. */
-    uint32_t waits;                   /* Number of open barriers that wait for its receipt. */
-    uint32_t named;                   /* Number of entries in all barriers that refer to it. */
+    uint32_t waits;                   /* Number of open barriers that wait for this instance's receipt. */
+    uint32_t named;                   /* Number of receipt entries, in all barriers, that refer to this instance. */
     uint32_t sessions;                /* Number of open sessions. */
     uint32_t first_session;           /* Head of its list of sessions. */
     struct store_digest sessions_sum; /* Sum of the sessions' digests, so that they are removed in one step. */
@@ -42,9 +43,9 @@ struct point_item {
     uint32_t lease_ms, grace_ms, max_work_ms, max_stale_ms;
     struct random_id process;
     uint64_t report_version; /* Version of its last committed ExposureReport, or 0. */
-    uint32_t level;          /* Feature level; 0 when OVER. */
+    uint32_t level;          /* The highest supported feature level; 0 in POINT_DEREGISTERED. */
     string_id id;
-    string_id principal, scope, address, locations; /* 0 when OVER. */
+    string_id principal, scope, address, locations; /* These four strings are 0 in POINT_DEREGISTERED. */
     struct point_use use;
 };
 
@@ -83,7 +84,7 @@ static inline bool point_is_registered(const struct point_item *point)
     return point->state == POINT_LIVE || point->state == POINT_FENCED;
 }
 
-/* Returns the instance's item, even if it is OVER, or 0. */
+/* Returns the instance's item, even if the instance is deregistered, or 0. */
 uint32_t points_find(const struct points *points, const struct random_id *instance);
 /* Returns the item at this position of a list, or 0 past the end. */
 uint32_t points_listed(const struct points *points, enum point_order order, uint32_t position);
@@ -105,7 +106,7 @@ bool points_visit_overlapping(const struct points *points, uint8_t *const *chunk
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point);
 /* Removes an item from all lists. */
 void points_unlist(struct points *points, uint8_t *const *chunks, uint32_t item);
-/* Writes the item's instance into the journal (store_point_change). */
+/* Records in the journal that store_point_change() reads that this instance was fenced or removed. */
 void points_note_change(struct points *points, uint32_t item);
 /* Frees an item that is in no list. */
 void points_erase(struct points *points, uint32_t item);

@@ -54,7 +54,8 @@ static void read_steps(const struct record *record, struct grant *grant)
 void record_read(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
                  struct grant *grant)
 {
-    /* Arrays keep stale entries beyond their counts. Clearing them would cost more than the rest of this function. */
+    /* Arrays keep stale entries beyond their counts. Clearing those entries would cost more than the rest of this
+     * function. */
     terms_clear(grant);
     bool read = terms_read(string_at(chunks, record->shared), grant);
     CHECK(read);

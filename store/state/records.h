@@ -2,8 +2,8 @@
  *
  * A record holds only data that cannot be derived. Strings are interned IDs, and times and revisions use six bytes.
  * Immutable parameters that many grants share (actions, limits, binding, labels, parent) are encoded into one interned
- * string, `shared`. Index links and heap positions are not replicated state. They are stored separately (struct links
- * in internal.h), so that changing them copies no slab. */
+ * string, `shared`. Index links and heap positions are not replicated state. Links and positions are stored separately
+ * (struct links in internal.h), so that changing them copies no slab. */
 #ifndef LAPSE_STORE_STATE_RECORDS_H
 #define LAPSE_STORE_STATE_RECORDS_H
 
@@ -35,7 +35,8 @@ struct record {
     /* The numeric fields, from here up to `subject`, are hashed as raw bytes. */
     struct grant_id id;
     struct u48 requested_ms, activated_ms, end_recorded_ms;
-    struct u48 deadline_ms; /* Before the decision: the requested deadline, or 0 if a duration was requested. */
+    /* The deadline. Before approval, it is the requested deadline, or 0 if a duration was requested. */
+    struct u48 deadline_ms;
     struct u48 requested_revision, approved_revision, activated_revision, revision;
     struct u48 approval_ms; /* Time of the first approval. */
     uint8_t state;          /* enum grant_state, or 0 if the slot is free. */
@@ -51,7 +52,7 @@ struct record {
     string_id ending;                 /* ended_by, followed by NUL and the reason if there is one. */
     string_id approver;               /* Approver of the first approval. */
     string_id comment;
-    /* The recorded use. If there is any, it is a separate part of the digest. */
+    /* The recorded use. If the grant was used, these fields are hashed as a separate part of the store's digest. */
     uint32_t times_used;
     struct u48 first_use_ms, last_use_ms;
 };

@@ -54,7 +54,7 @@ static uint32_t find_requester(const struct store *store, string_id name)
     return item;
 }
 
-/* Returns the size that is charged for the grant. None of these strings changes while the grant exists. */
+/* Returns the size that is charged for the grant. None of the counted strings changes while the grant exists. */
 static uint64_t charged_bytes(const struct store *store, uint32_t slot)
 {
     const struct record *record = store_record(store, slot);
@@ -96,7 +96,8 @@ void requesters_add(struct store *store, uint32_t slot)
     *(ended ? &store->requesters.ended_bytes : &store->requesters.live_bytes) += bytes;
     requester_at(store, item)->pending += record->state == GRANT_PENDING;
     requester_at(store, item)->for_others += !ended && record->subject != record->requester;
-    /* No record refers to this name, so each live grant holds a reference to it here. */
+    /* The grant's record has no reference to the responsible person's interned name, so take one here for each live
+     * grant. */
     if (!ended && links_at(store, slot)->has_responsible)
         requester_at(store, find_or_add(store, strings_intern(&store->strings, slot_responsible(store, slot))))
             ->responsible_for++;

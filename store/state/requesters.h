@@ -1,9 +1,10 @@
-/* Accounts for the memory of each requester's grants, so that one requester cannot exhaust it. The counts are derived
- * from the grants, and a restore rebuilds them. Internal to store/.
+/* Accounts for the memory of each requester's grants, so that one requester cannot exhaust the store's memory. The
+ * counts are derived from the grants, and a restore rebuilds them. Internal to store/.
  *
- * The size of a grant is the length of its requested strings, although equal strings are stored once, plus a fixed
- * share of all other data. The size is therefore equal on all nodes, unlike the actual memory usage. Strings that
- * approvers or the actor of the final state add are not charged to the requester. */
+ * The size charged for a grant is the total length of its requested strings plus a fixed amount for all other data. A
+ * string counts in full even if it is shared with other grants. The size is therefore equal on all nodes, unlike the
+ * actual memory usage. Strings that approvers add, and the actor and reason of the final state, are not charged to the
+ * requester. */
 #ifndef LAPSE_STORE_STATE_REQUESTERS_H
 #define LAPSE_STORE_STATE_REQUESTERS_H
 
@@ -32,8 +33,8 @@ void requesters_init(struct store *store);
 void requesters_free(struct store *store);
 size_t requesters_bytes(const struct store *store);
 
-/* Update the counts when a grant is added (live or ended, according to its record), when it ends, and when it is
- * removed. */
+/* These three functions update the counts when a grant is added (live or ended, according to its record), when it ends,
+ * and when it is removed. */
 void requesters_add(struct store *store, uint32_t slot);
 void requesters_end(struct store *store, uint32_t slot);
 void requesters_drop(struct store *store, uint32_t slot);

@@ -47,8 +47,8 @@ static struct slice prefix_of(const struct roles *roles, const struct role_prefi
     return slice_of(member.data, member.len - 1);
 }
 
-/* Returns 1 + the index of the longest of the first `n` prefixes that `text` starts with, or 0. That prefix is the
- * greatest stem that is not greater than `text`, or one of that stem's own prefixes. */
+/* Returns 1 + the index of the longest of the first `n` prefixes that `text` starts with, or 0. The result is the last
+ * prefix, without its asterisk, that sorts at or before `text`, or a shorter prefix in the `up` chain of that one. */
 static uint32_t longest_prefix(const struct roles *roles, uint32_t n, struct slice text)
 {
     uint32_t low = 0, high = n;
@@ -130,7 +130,7 @@ static void rebuild_prefixes(struct roles *roles)
     for (uint32_t i = 0; i < roles->n; i++)
         if (roles->entries[i].member[roles->entries[i].len - 1] == '*')
             roles->prefixes[roles->n_prefixes++] = (struct role_prefix){.entry = i};
-    /* Sort by stem, because the asterisk would change the order. */
+    /* Sort the prefixes without their asterisks, because the asterisk would change the order. */
     if (roles->n_prefixes > 0)
         qsort_r(roles->prefixes, roles->n_prefixes, sizeof roles->prefixes[0], compare_stems, roles);
     for (uint32_t i = 0; i < roles->n_prefixes; i++) {

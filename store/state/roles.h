@@ -9,8 +9,8 @@
 #include "store/state/digest.h"
 
 struct role_entry {
-    uint8_t *member; /* Owned. A prefix includes its asterisk. */
-    uint8_t *scope;  /* Owned. The resources that an enforcer may guard; NULL means all. */
+    uint8_t *member; /* Owned by the entry. A prefix includes its asterisk. */
+    uint8_t *scope;  /* Owned by the entry. The resources that an enforcer may guard; NULL means all. */
     uint32_t len, scope_len;
     uint32_t roles;
     int64_t certificate_expires_ms; /* 0 if no offline certificate is registered. */
@@ -18,7 +18,8 @@ struct role_entry {
 
 struct role_prefix {
     uint32_t entry; /* Index in `entries`. */
-    uint32_t up;    /* 1 + the index in `prefixes` of the longest prefix that this one starts with, or 0. */
+    /* 1 + the index in `prefixes` of the longest other prefix that this prefix starts with; 0 if there is none. */
+    uint32_t up;
     uint32_t roles; /* The roles of this prefix and of all shorter ones in its chain. */
 };
 
@@ -31,19 +32,21 @@ struct roles {
 
 void roles_free(struct roles *roles);
 uint32_t roles_of(const struct roles *roles, struct slice principal);
-/* Returns the roles that the principal has only because of the part of its name after the first `given` bytes. */
+/* Returns the roles that the principal has, but that not every name with the same first `given` bytes has. */
 uint32_t roles_by_choice(const struct roles *roles, struct slice principal, size_t given);
-/* Returns the roles bound to exactly this member, or 0 if it has no binding. */
+/* Returns the roles assigned to exactly this member, or 0 if it has none. */
 uint32_t roles_bound(const struct roles *roles, struct slice member);
-/* Binds a member, or removes its binding if `bits` is 0, and updates `sum`. The caller must have checked the limits. */
+/* Assigns roles to a member, or removes its assignment if `bits` is 0, and updates `sum`. The caller must have checked
+ * the limits. */
 void roles_set(struct roles *roles, struct slice member, uint32_t bits, struct slice scope, struct store_digest *sum);
-/* Sets the expiry time of the certificate that this member keeps offline. The member must have a binding, and the time
- * is stored as long as that binding exists. */
+/* Sets the expiry time of the certificate that this member keeps offline. The member must have a role assignment, and
+ * the time is stored as long as that assignment exists. */
 void roles_set_certificate(struct roles *roles, struct slice member, int64_t expires_ms, struct store_digest *sum);
 int64_t roles_certificate_expires_ms(const struct roles *roles, struct slice member);
-/* Returns the scope of the binding of exactly this member. */
+/* Returns the scope of the role assignment of exactly this member. */
 struct slice roles_scope(const struct roles *roles, struct slice member);
-/* Returns true if one of the principal's enforcer bindings allows it to guard everything that matches the pattern. */
+/* Returns true if one of the principal's assignments of the role enforcer allows it to guard everything that matches
+ * the pattern. */
 bool roles_guard_all(const struct roles *roles, struct slice principal, struct slice pattern);
 /* Returns true if the principal may guard at least a part of the pattern. */
 bool roles_guard_some(const struct roles *roles, struct slice principal, struct slice pattern);

@@ -1,8 +1,8 @@
 /* Sessions: uses of grants that enforcement points report. Internal to store/.
  *
  * A session is found by its ID, and is linked into the list of its point. When the point is removed, all of its
- * sessions (possibly tens of thousands) leave the state in one step and can no longer be found. Their items are then
- * freed a few at a time. */
+ * sessions (possibly tens of thousands) leave the state in one step and can no longer be found. The memory of those
+ * sessions is then freed a few at a time. */
 #ifndef LAPSE_STORE_STATE_SESSIONS_H
 #define LAPSE_STORE_STATE_SESSIONS_H
 
@@ -16,8 +16,8 @@ struct session_item {
     uint32_t point; /* Item in struct points, or 0 if this item is free. */
     string_id description;
     struct u48 started_ms;
-    /* The point's revision. The session is stale if the point's item has another revision or is no longer
-     * registered. */
+    /* The revision at which the session's point registered. The session is stale if the point's table entry has another
+     * revision or is no longer registered. */
     struct u48 registered;
     struct random_id id;
     struct grant_id grant;

@@ -43,7 +43,7 @@ void slot_paths(const struct store *store, const struct command *command, struct
     const struct slice values[] = {command->request.terms.justification, command->request.terms.subject,
                                    command->request.terms.resource, command->request.terms.ticket};
     _Static_assert(2 + ARRAY_LEN(values) <= COMMAND_PATHS, "each value needs a path");
-    /* The command has not been validated yet. Strings that are too long will be rejected later. */
+    /* Skip strings that are too long. The command has not been validated yet, and will be rejected later. */
     for (size_t i = 0; i < ARRAY_LEN(values); i++)
         if (values[i].len > 0 && values[i].len <= STRING_BYTES_MAX)
             paths->paths[paths->n++] = strings_path(&store->strings, values[i]);

@@ -6,9 +6,9 @@
  *
  * An ended grant also has no timer while an exposure names it.
  *
- * There are two heaps, both ordered by (time, ID). One has the timers that produce events. The other has ended grants,
- * by the time at which their end was recorded. Its first member is also the first to be removed early when there are
- * too many. */
+ * There are two heaps, both ordered by (time, ID). HEAP_LIVE has the timers that produce events. HEAP_ENDED has ended
+ * grants, ordered by the time at which their end was recorded. Its first grant is also the first to be removed early
+ * when there are too many ended grants. */
 #include <endian.h>
 #include <stdlib.h>
 
@@ -76,7 +76,8 @@ static void sift_up(struct store *store, enum heap_kind kind, uint32_t position,
     put_timer(store, kind, position, timer);
 }
 
-/* Ties are broken by IDs, which are scattered in memory, so this prefetches the IDs of all children at once. */
+/* Ties are broken by IDs, which are scattered in memory, so this prefetches the IDs of all children of a heap node at
+ * once. */
 static void prefetch_ids(const struct store *store, const struct timer *timers, uint32_t first, uint32_t end)
 {
     if (end - first < 2 || due_of(&timers[first]) != due_of(&timers[first + 1]))

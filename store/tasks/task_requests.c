@@ -1,11 +1,12 @@
 /* Applies the rules of tasks to requests, approvals and uses. A request's task is determined in this order:
  * - The task of its parent, of the grant that it extends or of its token, or the task that it names.
- * - An active task that the requester carries.
- * - During a pause, the request is rejected, or starts a new task that needs manual approval.
+ * - An active task that the requester "carries", as its AI agent or as the subject of another of its grants.
+ * - During the pause that follows the end of the requester's task, the request is rejected, or starts a new task that
+ *   needs manual approval.
  * - Under a rule with a budget, the request starts a new task.
  *
- * A request within a task is checked against the budget, and needs manual approval after a related refusal. Tasks are
- * carried by names rather than by keys, because an AI agent can get a new key at any time. */
+ * A request within a task is checked against the budget, and needs manual approval after a related refusal. Membership
+ * in a task is tied to a principal's name rather than its key, because an AI agent can get a new key at any time. */
 #include "store/tasks/task_requests.h"
 
 #include <stdio.h>
@@ -36,8 +37,8 @@ static struct grant_id task_above(const struct apply *apply, struct grant *terms
     return above.task_id;
 }
 
-/* Returns true if the caller acts as an AI agent. A workload always does. A person does so only in a request through an
- * enforcement point, and may make unrelated requests directly. */
+/* Returns true if the caller acts as an AI agent. A workload always counts as an AI agent. A person counts as one only
+ * in a request through an enforcement point, and may make unrelated requests directly. */
 static bool acts_as_agent(const struct apply *apply)
 {
     return !principal_is_person(apply->command->principal) || apply->command->request.terms.requested_via.len > 0;
@@ -128,8 +129,8 @@ void task_request_refused(struct apply *apply, const struct grant *terms, struct
                                          .resource = terms->resource,
                                          .reason = task_text(slice_str(apply_error(apply)->message)),
                                          .time_ms = apply->now_ms};
-    /* Record the refusal only if the task involves the caller, because any caller can name one of its grants as a
-     * parent. */
+    /* Record the refusal only if the task involves the caller, because any caller can name one of the task's grants as
+     * a parent. */
     apply->records_refusal = request->relation == TASK_WITHIN &&
                              tasks_involve(apply->store, &request->task, apply->command->principal) &&
                              tasks_would_record(&request->task, &refusal);
@@ -171,8 +172,8 @@ static void require_approval_after_refusals(const struct store *store, struct gr
     }
 }
 
-/* A task's first approval starts it with the budget of its rule. No other rule may therefore make that decision
- * automatically. */
+/* The first approval of any grant in a task starts the task, with the budget of the rule that created the task. A
+ * different rule must therefore not give that first approval automatically. */
 static lapse_result check_started(struct apply *apply, struct grant *terms, struct task_request *request,
                                   bool has_budget)
 {
@@ -221,9 +222,9 @@ static lapse_result check_budget(struct apply *apply, const struct grant *terms,
     return request->new_helper ? tasks_check_capacity(apply, task, terms->subject, false) : lapse_ok();
 }
 
-/* Checks a request during a task's pause. An AI agent gets no access outside a task. It may request a new task with
- * manual approval, but not as a helper, and not with a login from before the task ended. A person may always request a
- * new task. */
+/* Checks a request during the pause that follows the end of a task. In the pause, an AI agent gets no access outside a
+ * task. The AI agent may request a new task with manual approval, unless it only helped in the old task or its login is
+ * from before that task ended. A person may always request a new task. */
 static lapse_result check_pause(struct apply *apply, bool begins, struct task_request *request)
 {
     const struct command *command = apply->command;
@@ -252,7 +253,8 @@ static lapse_result start_task(struct apply *apply, struct grant *terms, struct 
     if (tasks_find(apply->store, command->request.grant, &before))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                           "a task with that ID already exists; retry with a new ID");
-    if (!grant_id_is_zero(terms->extends)) /* The end of the task would not revoke the earlier grant. */
+    /* An extension cannot start a task, because ending the task would not revoke the extended grant. */
+    if (!grant_id_is_zero(terms->extends))
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
             "cannot extend a grant without a task under rule %.*s, which starts a task; request a new one",
@@ -262,8 +264,8 @@ static lapse_result start_task(struct apply *apply, struct grant *terms, struct 
     request->relation = TASK_BEGINS;
     terms->task_id = command->request.grant;
     terms->task_root = true;
-    /* A principal that delegates its own grant is the task's AI agent. Otherwise each helper would get its own
-     * budget. */
+    /* A principal that delegates its own grant is the task's AI agent. Otherwise each recipient of a delegated grant
+     * would get its own budget. */
     request->task = (struct task){.id = command->request.grant,
                                   .state = TASK_ACTIVE,
                                   .agent = grant_id_is_zero(terms->parent) ? terms->subject : command->principal,
@@ -303,7 +305,8 @@ lapse_result task_request_decide(struct apply *apply, struct grant *terms, struc
                           "that has a budget",
                           SHOWN(terms->policy), SHOWN(terms->rule));
     }
-    /* Enforcement points report uses only for grants that have a maximum. No enforcement point uses a role grant. */
+    /* Give the grant a `max_uses`, because enforcement points charge uses only for grants that have one. A grant of an
+     * admin role is exempt, because no enforcement point uses it. */
     const uint32_t uses = request->task.budget.uses;
     if (uses > 0 && (terms->max_uses == 0 || terms->max_uses > uses) && admin_role_of_resource(terms->resource) == 0)
         terms->max_uses = uses;
@@ -386,7 +389,8 @@ void tasks_start(struct apply *apply, uint32_t slot)
         return;
     task.approved_ms = apply->now_ms;
     task.deadline_ms = cluster_time_after(apply->store, apply->now_ms, task.budget.time_ms);
-    /* Manual approval was required only because of the pause, if at all, and an approver has agreed. */
+    /* Clear the requirement for manual approval. It could only have come from the pause after an earlier task, and an
+     * approver has now agreed. */
     if (task.refused <= LIMIT_TASK_REFUSALS)
         task.manual_approval_reason = (struct slice){0};
     tasks_update(apply->store, &task);
@@ -398,7 +402,8 @@ lapse_result tasks_permit_approval(struct apply *apply, const struct grant *gran
     struct task task;
     if (!tasks_find(apply->store, grant->task_id, &task) || !tasks_involve(apply->store, &task, approver))
         return lapse_ok();
-    /* The principal that started the task may hold its AI agent's token, and may therefore be the actual requester. */
+    /* The principal that started the task may hold the token of the task's AI agent, and may therefore be the actual
+     * requester. */
     if (grant->self_approval &&
         (slice_equal(grant->requester, approver) || accounts_same(apply->store, task.requester, approver)))
         return lapse_ok();

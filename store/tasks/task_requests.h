@@ -9,8 +9,8 @@ struct task_request {
     enum {
         TASK_NONE,
         TASK_WITHIN,  /* The request belongs to `task`. */
-        TASK_PERHAPS, /* A person carries `task`; the request joins it if its rule is for tasks. */
-        TASK_PAUSED,  /* The requester still carries `task`, which is no longer active. */
+        TASK_PERHAPS, /* A person is a member of `task`; the request joins the task only if its rule is for tasks. */
+        TASK_PAUSED,  /* `task` is no longer active, but its pause still restricts the requester. */
         TASK_BEGINS   /* The request starts `task`. */
     } relation;
     struct task task;
@@ -25,7 +25,7 @@ lapse_result task_request_find(struct apply *apply, struct grant *terms, struct 
 /* Records the error in apply_error() as a refusal in the request's task. */
 void task_request_refused(struct apply *apply, const struct grant *terms, struct task_request *request);
 /* Starts a task or checks the budget, after policies have allowed the request. May require manual approval for the
- * request. `terms` then borrows from `request`. */
+ * request. The slices of `terms` may then point into `request`. */
 lapse_result task_request_decide(struct apply *apply, struct grant *terms, struct task_request *request) LAPSE_MUST_USE;
 /* Charges the new grant to the task, before the grant's event is emitted. This invalidates the slices of the
  * request's task. */
@@ -34,15 +34,15 @@ void task_request_carry_out(struct apply *apply, const struct grant *terms, stru
  * active or no time would remain. */
 lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms,
                                 int64_t *deadline_ms) LAPSE_MUST_USE;
-/* Called when the grant in `slot` is approved. Its subject then carries the task. The first approval starts the
- * task's clock. */
+/* Called when the grant in `slot` is approved. Later requests of the grant's subject then join the task. The task's
+ * time budget starts with its first approval. */
 void tasks_start(struct apply *apply, uint32_t slot);
-/* Returns PERMISSION_DENIED if the grant's task involves the approver. */
+/* Returns PERMISSION_DENIED if the approver is a member of the grant's task or has started it. */
 lapse_result tasks_permit_approval(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;
 /* Returns true if the grant's task has a budget of uses and has exhausted it. */
 bool tasks_used_up(const struct store *store, const struct grant *terms);
-/* Charges `count` uses to the grant's task, or returns FAILED_PRECONDITION if too few remain. It changes the state,
- * so it must be the command's last check. */
+/* Charges `count` uses to the grant's task, or returns FAILED_PRECONDITION if too few remain. This function changes the
+ * state, so it must be the command's last check. */
 lapse_result tasks_spend(struct apply *apply, const struct grant *terms, uint32_t count) LAPSE_MUST_USE;
 
 #endif

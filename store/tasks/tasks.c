@@ -1,10 +1,10 @@
 /* Stores tasks as objects, with their members and refusals, and stops them.
  *
- * A task is stopped if its root grant was revoked by a command other than the one that ends the task. It then has its
- * final state but no `ended_ms`, and is due immediately. That command may be in the middle of a barrier's events, so
- * the task's final event and the revocation of its other grants follow later. A command with a barrier performs them
- * before it finishes the barrier (tasks_end_stopped), which therefore also waits for those grants. Otherwise the next
- * ADVANCE performs them. */
+ * A task is "stopped" if its root grant, which started it, was revoked by a command other than the one that ends the
+ * task. A stopped task has its final state but no `ended_ms`, and its timer is due immediately. The revoking command
+ * may be in the middle of a barrier's events, so the task's final event and the revocation of its other grants follow
+ * later. A command with a barrier ends the stopped tasks before it finishes the barrier (tasks_end_stopped), so the
+ * barrier also waits for their grants. Otherwise the next ADVANCE ends the stopped tasks. */
 #include "store/tasks/tasks.h"
 
 #include "proto/command/filter.h"
@@ -66,7 +66,7 @@ enum task_state tasks_state_at(const struct store *store, const struct task *tas
         return task->state;
     if (now_ms >= task->deadline_ms)
         return TASK_EXPIRED;
-    /* A bulk revocation may cover the root grant without having reached it yet. */
+    /* A bulk revocation may cover the task's first grant without having processed that grant yet. */
     uint32_t root = slot_find(store, task->id);
     return root != 0 && state_at(store, root, now_ms) == GRANT_REVOKED ? TASK_REVOKED : TASK_ACTIVE;
 }
@@ -95,7 +95,7 @@ static int64_t kept_until(const struct task *task)
     return max_i64(tasks_paused_until(task), task->ended_ms + LIMIT_TASK_KEPT_MS);
 }
 
-/* Returns the time at which the task is next due, unless its pause is over. */
+/* Returns the next time at which the task's timer fires, for a task whose pause after its end is not over yet. */
 static int64_t due_of(const struct task *task)
 {
     if (task->state == TASK_ACTIVE)
@@ -203,7 +203,7 @@ lapse_result tasks_check_capacity(struct apply *apply, const struct task *task, 
                           SHOWN(member), LIMIT_TASKS_CARRIED);
     const bool has_many =
         store_objects_count(store, OBJECT_TASK_CARRIED, requested_name(task->requester, none, name)) >= LIMIT_TASKS_FEW;
-    /* Capacity for the tasks' AI agents is reserved, and not available to helpers. */
+    /* Part of the limit on members is reserved for the AI agents that start tasks, so other members cannot use it. */
     if (!begins && members >= (has_many ? LIMIT_TASK_MEMBERS / 2 : LIMIT_TASK_MEMBERS - LIMIT_TASKS))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "all tasks together have %u AI agents and helpers, so the tasks of %.*s cannot have another "
@@ -247,8 +247,8 @@ bool tasks_would_record(const struct task *task, const struct task_refusal *refu
     return task->refused < LIMIT_TASK_REFUSALS_RECORDED;
 }
 
-/* A task that drops a refused resource, or will record no more refusals, can no longer determine whether a request
- * serves a different purpose. All further requests then need manual approval. */
+/* A task keeps only a limited number of refusals. Once it drops one or stops recording them, the store cannot determine
+ * whether a request repeats the purpose of a refused request. All further requests then need manual approval. */
 void tasks_record(struct apply *apply, struct task *task, const struct task_refusal *refusal)
 {
     struct slice dropped = {0};
@@ -278,7 +278,8 @@ void tasks_note_denial(struct apply *apply, uint32_t slot)
                                          apply->now_ms,      grant.id};
     if (!tasks_find(apply->store, grant.task_id, &task) || task.state != TASK_ACTIVE)
         return;
-    /* Being a helper is not sufficient, because the AI agent could make its supervisor a helper. */
+    /* A revocation by a member of the task is exempt only if that member requested the grant. Membership alone is not
+     * sufficient, because the AI agent could make its supervisor a member. */
     const bool is_own =
         command->type == COMMAND_REVOKE &&
         (slice_equal(command->principal, task.agent) || (slice_equal(command->principal, grant.requester) &&
@@ -362,7 +363,7 @@ bool tasks_have_responsible(const struct store *store, const struct person_names
     return false;
 }
 
-/* Returns true if the grant is a task's root, and its revocation would stop the task. */
+/* Returns true if the grant started a task or extends the grant that did, and its revocation would stop the task. */
 static bool is_decided_root(const struct apply *apply, uint32_t slot)
 {
     struct grant terms;
@@ -371,13 +372,15 @@ static bool is_decided_root(const struct apply *apply, uint32_t slot)
     return terms.task_root && (state == GRANT_APPROVED || state == GRANT_ACTIVE);
 }
 
-/* Returns true if the bulk revocation revokes one of the task's roots, directly or as a descendant. */
+/* Returns true if the bulk revocation revokes the grant that started the task or one of its extensions, directly or as
+ * a descendant. */
 static bool revokes_root(const struct apply *apply, const struct bulk_revocation_entry *entry, const struct task *task)
 {
     const struct store *store = apply->store;
     uint32_t slots[LIMIT_TASK_GRANTS], n = 1;
     slots[0] = slot_find(store, task->id);
-    if (slots[0] == 0 || extension_next(store, slots[0]) != 0) /* An extension of a root is also a root. */
+    /* Revoking an extension of the task's first grant also terminates the task. */
+    if (slots[0] == 0 || extension_next(store, slots[0]) != 0)
         n = task_grants_live(store, task->id, slots);
     for (uint32_t i = 0; i < n; i++)
         for (uint32_t slot = is_decided_root(apply, slots[i]) ? slots[i] : 0; slot != 0;
@@ -421,7 +424,8 @@ void tasks_widen_scope(const struct apply *apply, uint32_t slot, bool is_revoked
     uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(store, slot, below);
     for (uint32_t i = 0; i < n; i++)
         cover_task(apply, below[i], resource, scope);
-    /* The grant may have more descendants. A derived grant cannot be extended, so a derived root has its task's ID. */
+    /* The list of descendants is full and may be incomplete, so check all tasks. A derived grant cannot be extended, so
+     * a task that a descendant started has that descendant's ID. */
     const struct object *object;
     for (uint32_t i = 0; n == LIMIT_CASCADE && (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
         const uint32_t root = slot_find(store, tasks_read(object).id);
@@ -511,7 +515,8 @@ const char *tasks_check_object(const struct store *store, const struct object *o
     return good && is_due ? NULL : "a task has inconsistent fields";
 }
 
-/* A member has two objects. Each requires the other object and the task. */
+/* Validates a member of a task. Each member has an OBJECT_TASK_MEMBER and an OBJECT_TASK_CARRIED, each of which
+ * requires the other and the task. */
 static const char *check_member(const struct store *store, const struct object *object)
 {
     const bool is_carried = object->kind == OBJECT_TASK_CARRIED;
