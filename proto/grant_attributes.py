@@ -72,7 +72,7 @@ def main():
     attributes.sort(key=lambda attribute: attribute.field.number)
     lists = (f"#define {name}(X)" + "".join(format_row(a) for a in attributes if a.field.type == kind) + "\n" for kind, name in LISTS.items())
     text = HEADER.format(lists="".join(lists), levels="".join(f" X({a.field.number}, {a.level})" for a in attributes))
-    # Almost every source file includes this header, so an unrelated change of the schema must not touch it.
+    # Almost every source file includes this header, so an unrelated change of the schema must not rewrite the file.
     if not output.exists() or output.read_text() != text:
         output.write_text(text)
 

@@ -22,7 +22,7 @@
 #include "proto/command/fields.h"
 #include "proto/commands.h"
 
-/* Roles as a bit set. A principal to which no role is assigned has all its calls denied. */
+/* Roles as a bit set. All calls of a principal without any role are denied. */
 enum role {
     ROLE_REQUESTER = 1 << 0,
     ROLE_APPROVER = 1 << 1,

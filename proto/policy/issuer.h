@@ -109,10 +109,9 @@ struct claims {
 /* The identity that a token maps to. The struct has no pointers, and its strings are NUL-terminated. */
 struct issuer_identity {
     char subject[LIMIT_PRINCIPAL + 1]; /* "user:NAME" or "spiffe://TRUST-DOMAIN/PATH" */
-    uint32_t
-        /* Length of the prefix of `subject` that does not come from a claim. The token's owner may have chosen the
-         * rest. */
-        given;
+    /* Length of the prefix of `subject` that does not come from a claim. The token's owner may have chosen the
+     * rest. */
+    uint32_t given;
     /* For a workload: whether it may reuse its token with another key, and whether its login may outlast the token. */
     bool new_key, outlives_token;
     char sub[LIMIT_PRINCIPAL + 1];        /* The issuer's identifier for the person or workload. */

@@ -126,10 +126,9 @@ struct policy_request {
     const struct login *login;            /* The requester's login, or NULL. */
     struct groups groups, subject_groups; /* The groups of the requester and of the subject. */
     struct groups responsible_groups;     /* The groups of terms->responsible. */
-    bool
-        /* The subject's groups are not known yet, so they cause no denial. The request is evaluated again once they are
-         * known. */
-        waits;
+    /* The subject's groups are not known yet, so they cause no denial. The request is evaluated again once they are
+     * known. */
+    bool waits;
     /* True if the users' groups at the time of the request are no longer known. Groups then cause no denial, and are
      * assumed to match allow rules. */
     bool long_ago;

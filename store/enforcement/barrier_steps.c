@@ -429,7 +429,8 @@ void barrier_begin(struct apply *apply, struct slice scope, const struct selecto
     struct selector stored = *selector;
     selector_record_names(store, &stored);
     struct slice encoded = encode_selector(store, &stored);
-    /* The selector is too large. Dropping the responsible person is safe, because it then covers more access. */
+    /* The selector is too large. Dropping the responsible person is safe, because the selector then covers more
+     * access. */
     if (encoded.len > STRING_BYTES_MAX) {
         stored.filter.responsible = (struct slice){0};
         stored.responsible_names.n = 0;

@@ -4,7 +4,7 @@
  *
  * A chunk (64 KiB) is divided into cells of one size and never moves, so a frozen view (a snapshot in progress) needs
  * only a copy of the chunk directory. While a view exists, strings that lose their last reference are queued. The
- * queued strings are freed a few at a time after the view is released, so that releasing a view causes no pause.
+ * queued strings are freed a few at a time after the view is released, so that the release causes no pause.
  *
  * A chunk is freed when its last cell is freed, because otherwise only strings of the same size could reuse its
  * memory. */

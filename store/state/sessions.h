@@ -1,8 +1,8 @@
 /* Sessions: uses of grants that enforcement points report. Internal to store/.
  *
  * A session is found by its ID, and is linked into the list of its point. When the point is removed, all of its
- * sessions (possibly tens of thousands) leave the state in one step and can no longer be found. The memory of those
- * sessions is then freed a few at a time. */
+ * sessions (possibly tens of thousands) leave the state in one step and can no longer be found. Those sessions are then
+ * freed a few at a time. */
 #ifndef LAPSE_STORE_STATE_SESSIONS_H
 #define LAPSE_STORE_STATE_SESSIONS_H
 

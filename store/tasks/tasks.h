@@ -52,8 +52,8 @@ void tasks_update(struct store *store, const struct task *task);
 bool tasks_have_member(const struct store *store, struct grant_id id, struct slice principal);
 /* Returns true if the principal is a member of the task or has started it. */
 bool tasks_involve(const struct store *store, const struct task *task, struct slice principal);
-/* Iterates over the tasks that the principal's requests join or are paused by, oldest first. Start with `*at` set to 0.
- * Returns false after the last task. */
+/* Iterates over the tasks that apply to the principal's own requests, including ended tasks whose pause is not over,
+ * oldest first. Start with `*at` set to 0. Returns false after the last task. */
 bool tasks_next_carried(const struct store *store, struct slice principal, uint32_t *at, struct task *task);
 /* Returns RESOURCE_EXHAUSTED if `member` cannot join the task or, with `begins`, if the requester cannot start it. */
 lapse_result tasks_check_capacity(struct apply *apply, const struct task *task, struct slice member,
