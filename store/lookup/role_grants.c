@@ -199,9 +199,8 @@ static bool has_rule(const struct policy *policy, const struct policy_rule *rule
     return false;
 }
 
-/* A policy stays in force after the temporary operator role of its author has expired. The store cannot determine
- * whether a pattern of the policy matches the author, so any access that the policy newly allows must require a second
- * person's approval. */
+/* A policy outlasts its author's role grant. It is unknown whether one of its patterns matches the author, so any
+ * access that it newly allows must require a second person. */
 static const char *find_obstacle_in_policy(const struct store *store, const struct command *command)
 {
     struct policy *policy = NULL, *was = NULL;

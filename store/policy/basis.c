@@ -157,8 +157,7 @@ lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, con
 
 /* --- Re-evaluation ------------------------------------------------------------------------------------------------ */
 
-/* A mistyped name of the groups claim removes all groups from all people. Losing all groups therefore counts as the
- * single cause "no-groups", whichever groups were lost. */
+/* A mistyped claim removes all groups from all people. That counts as one cause, regardless of the groups. */
 static void lose_group(struct basis_loss *loss, const struct principal *principal, struct slice group)
 {
     const size_t prefix = strlen(GROUP_PREFIX) < group.len ? strlen(GROUP_PREFIX) : 0;
