@@ -11,8 +11,8 @@ struct tls_files certificates_files(const struct config *config)
                               .deny_list = config->deny_list[0] == '\0' ? NULL : config->deny_list};
 }
 
-/* Rejects a certificate of another node or another domain, which would disconnect this node from all others. Such a
- * change requires a restart. */
+/* Rejects a certificate of another node or another domain, which would disconnect this node from all others. Changing
+ * the node's name or trust domain requires a restart. */
 static lapse_result load_same_principal(const struct certificates *certificates, const struct tls_files *files,
                                         struct tls_identity **fresh, struct lapse_error *error)
 {
@@ -59,7 +59,8 @@ lapse_result certificates_reload(struct certificates *certificates, const struct
                                  struct lapse_error *error)
 {
     const struct tls_files before = certificates_files(certificates->config), files = certificates_files(fresh);
-    tls_watch_set_files(&certificates->watch, &files); /* Do this first, so that no change in between is missed. */
+    /* Start watching the files before reading them, so that no change in between is missed. */
+    tls_watch_set_files(&certificates->watch, &files);
     lapse_result result = read_files(certificates, &files, error);
     if (!lapse_is_ok(result))
         tls_watch_set_files(&certificates->watch, &before);

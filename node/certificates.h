@@ -6,8 +6,8 @@
 #include "net/tls/tls_watch.h"
 #include "node/config/config.h"
 
-/* Reports a new identity, which is borrowed. New connections must use it, and those that it no longer verifies must be
- * closed. */
+/* Reports a new TLS identity, which is borrowed. New connections must use this identity, and open connections whose
+ * certificates it rejects must be closed. */
 typedef void (*certificates_renewed_cb)(void *arg, struct tls_identity *identity);
 
 /* Do not move or free this struct until the loop has finished after certificates_close. */

@@ -102,7 +102,7 @@ static enum MHD_Result answer_request(struct MHD_Connection *connection, const c
 }
 
 /* Called twice, after the headers and after the whole request. A response in the first call makes libmicrohttpd close
- * the connection. That is intended for a request with a body, which is never read. Other requests keep their
+ * the connection. Closing is intended for a request with a body, which is never read. Other requests keep their
  * connection. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)

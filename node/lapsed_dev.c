@@ -34,7 +34,7 @@
 /* A single node elects itself within one election timeout, but a slow disk adds to that. */
 #define DEV_READY_TIMEOUT_MS 30000
 
-/* Leaves space for a file name below the directory. */
+/* Maximum size of the directory's path. It leaves space for the name of a file in that directory. */
 #define DEV_DIR_SIZE (CONFIG_PATH_SIZE - 64)
 
 struct dev {
@@ -45,7 +45,7 @@ struct dev {
 
 static const struct dev_user {
     const char *name, *path; /* Base name of the files, and path of the SPIFFE ID. */
-    uint32_t roles;          /* 0 for the operator, who has its role from the start. */
+    uint32_t roles; /* The roles to assign. 0 for the operator, whose role is assigned when the cluster is created. */
 } users[] = {
     {"operator", "user/operator", 0},
     {"dev1", "user/dev1", ROLE_REQUESTER},
@@ -284,7 +284,9 @@ static lapse_result on_serving(void *arg, struct node *node, struct lapse_error 
 
     lapse_result result = wait_until_ready(node, error);
     if (lapse_is_ok(result) && !signals_stopping())
-        result = node_seed_time(node, error); /* Avoids having to confirm the time after a long pause. */
+        /* Set cluster time from this machine's clock, so that the user need not confirm the time after a long
+         * downtime. */
+        result = node_seed_time(node, error);
     if (lapse_is_ok(result) && !signals_stopping())
         result = seed_roles(node, error);
     if (signals_stopping())

@@ -32,7 +32,7 @@ static void print_members(const struct snapshot_meta *meta)
 {
     struct members members;
     if (!lapse_is_ok(members_decode(blob_slice(meta->configuration), &members, NULL)))
-        return; /* The backup passed verification, so another version wrote this format. */
+        return; /* The backup passed verification, so data that cannot be decoded was written by another version. */
     for (uint32_t i = 0; i < members.n; i++)
         printf("%-9s%" PRIu64 "=%s%s\n", i == 0 ? "members" : "", members.list[i].id, members.list[i].address,
                members.list[i].role == REPLICA_VOTER ? "" : " (non-voting)");

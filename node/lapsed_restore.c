@@ -86,7 +86,8 @@ static void print_base(const struct epoch_base *base)
            base->state.identity.node_id);
     printf("revision  %" PRIu64 "\n", store_revision(base->store));
     printf("time      %s\n", clock_utc_text(store_time_ms(base->store) / 1000, time));
-    /* Print the term of the last entry, which outranks any number of entries from earlier terms. */
+    /* Print the term of the last entry, because a log that ends in a later term is more up to date than a longer log
+     * that ends in an earlier term. */
     printf("position  term %" PRIu64 ", entry %" PRIu64 "\n",
            base->state.n_entries > 0 ? base->state.entries[base->state.n_entries - 1].term : base->state.snapshot.term,
            base->state.first_index + base->state.n_entries - 1);
@@ -115,8 +116,8 @@ static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, cons
                               .reason = plan->from != NULL ? "the cluster was restored from a backup"
                                                            : "the cluster was recovered from one node"};
     random_bytes(&epoch.random, sizeof epoch.random);
-    /* Forget the data directories of all other nodes, which are new nodes from now on, and claim this directory for
-     * this node. */
+    /* Discard the directory ids of all other nodes, which must join as new nodes from now on, and record that this
+     * directory belongs to this node. */
     struct directory_ids empty_ids = {.disk = disk};
     lapse_result result = directory_ids_save(&empty_ids, error);
     if (lapse_is_ok(result) && plan->from != NULL)

@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/thread.h"
 
-/* Wakes the thread so that it sees `over`. */
+/* Wakes the signal thread so that it checks the flag `over` and exits. */
 #define SIGNAL_WAKE SIGUSR2
 
 static struct {

@@ -30,8 +30,8 @@
 
 /* Time that calls in progress get to complete after a stop is requested. */
 #define GRACE_MS 2000
-/* Time after which the process exits even if something hangs. It is half of what service managers wait before they kill
- * it. */
+/* Time from a stop request after which the process exits even if a thread hangs. It is half of the time that service
+ * managers wait before they kill a process. */
 #define EXIT_MS_MAX 15000
 #define SEED_TIMEOUT_MS 5000
 #define SEED_RETRY_US 20000
@@ -62,7 +62,7 @@ struct node {
     struct login_port *login;
     struct scim_port *scim;
     pthread_mutex_t lock; /* Protects the next two members. */
-    bool over;            /* `stop` and `reload` are closed. */
+    bool over;            /* The handles `stop` and `reload` are closed. */
     struct config fresh;  /* The configuration for the next reload. */
     bool draining;
     uint32_t still_draining;
@@ -170,7 +170,7 @@ static void on_events(void *arg)
 
 static const struct core_handler core_handler = {.on_events = on_events, .on_fatal = on_fatal};
 
-/* Carries a new identity to one edge. Several may be in flight. */
+/* A mail that passes a reloaded TLS identity to one edge. Several such mails may be in flight. */
 struct reload {
     struct mail mail;
     struct edge *edge;
@@ -262,7 +262,8 @@ static lapse_result open_edge(struct node *node, uint32_t i, struct lapse_error 
                                          .admission = node->admission,
                                          .services = services,
                                          .n_services = ARRAY_LEN(services),
-                                         /* The first edge may have chosen the port. */
+                                         /* If the configured port is 0, the later edges use the port that the first
+                                          * edge got. */
                                          .use = node->config.edge_threads <= 1 ? TLS_PORT_ALONE
                                                 : i == 0                       ? TLS_PORT_FIRST
                                                                                : TLS_PORT_NEXT,
@@ -426,8 +427,9 @@ static void on_seeded(struct core_call *call)
     uv_sem_post(&seed->done);
 }
 
-/* Encodes the command that sets a binding's roles or, without a binding, sets the time from this machine's clock. The
- * member is a SPIFFE ID, so the command is refused and rebuilt until the cluster has its local domains. */
+/* Encodes the command that assigns the roles in `binding` or, if `binding` is NULL, sets cluster time from this
+ * machine's clock. The member is a SPIFFE ID, whose canonical form depends on the cluster's local domains. The command
+ * is therefore refused, and built again, until the cluster has those domains. */
 static void encode_seed(struct node *node, const struct role_binding *binding, struct core_call *call)
 {
     struct local_domain_set own = {0};
@@ -445,7 +447,8 @@ static void encode_seed(struct node *node, const struct role_binding *binding, s
     CHECK(lapse_is_ok(command_encode(&command, &call->command)));
 }
 
-/* Makes one attempt as the first operator, who is known once INIT is applied. */
+/* Submits the command once, as the cluster's first operator. That operator is known once the command INIT is
+ * applied. */
 static lapse_result seed_once(struct node *node, const struct role_binding *binding, struct lapse_error *error)
 {
     struct seed seed = {.call = core_call_new(CORE_SEED_ROLES, "", SEED_TIMEOUT_MS)};

@@ -1,4 +1,4 @@
-/* Checks a point's record of the cluster's history, and sends it newer heads of the audit log to store
+/* Checks a point's record of the cluster's history, and sends the point newer signed heads of the audit log to store
  * (docs/design/audit.md, docs/design/recovery.md#rollback-detection).
  *
  *   registration --the point's last known revision, compared with a quorum read--> continues, or DATA_LOSS
@@ -17,7 +17,9 @@
 #include "node/api/point_stream.h"
 #include "node/core/core.h"
 
-#define CHECK_MS 500 /* A healthy database responds within a millisecond or two. */
+/* Maximum time that a new stream waits for the audit's check of the point's head. A healthy audit database responds
+ * within a millisecond or two. */
+#define CHECK_MS 500
 #define CHECK_TOTAL_MS 30000
 #define HEAD_EVERY_MS 30000
 
@@ -45,7 +47,8 @@ lapse_result point_parse_head(struct point_stream *stream, const lapse_v1_Signed
     return lapse_ok();
 }
 
-/* A point that omits `known` has seen at least the revision from which it resumes. */
+/* Parses the last history position that the point has seen. A point that omits `known` has seen at least the revision
+ * from which it resumes. */
 lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Registration *registration,
                                struct lapse_error *error)
 {
@@ -62,8 +65,8 @@ lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Regis
     return lapse_ok();
 }
 
-/* Returns whether the ring contradicts the point's hash. If the ring holds that revision, the audit need not check
- * it. */
+/* Returns whether the event ring has a different audit hash than the point for the point's last known revision. If the
+ * ring holds that revision, the audit database need not check the hash. */
 static bool is_contradicted(struct point_stream *stream)
 {
     const struct audit_position *known = &stream->known;
@@ -90,7 +93,7 @@ static void refuse_history(struct point_stream *stream, const char *what)
     subscription_end(&stream->subscription, error.code, error.message);
 }
 
-/* A point verifies an epoch that is new to it by itself, with the recovery key. */
+/* An epoch that is new to the point is not verified here: the point verifies it with the recovery key. */
 bool point_verify_history(struct point_stream *stream)
 {
     const struct audit_position *known = &stream->known;
@@ -150,9 +153,9 @@ void point_check_head(struct point_stream *stream)
     job->claim = claim;
     if (stream->known_by_hash)
         job->seen = stream->known;
-    /* Check up to the revision that this node has applied. That includes this stream's registration, and everything
-     * that any node had signed when the point connected. The registration's own revision is unsuitable: for an instance
-     * that was already registered, it is the original one, which may be old. */
+    /* Check up to the revision that this node has applied. That range includes this stream's registration, and every
+     * head that any node had signed when the point connected. The registration's own revision is unsuitable: for an
+     * instance that was already registered, it is the revision of the first registration, which may be old. */
     uint64_t epoch = 0, oldest = 0, newest = 0;
     ring_bounds(core_ring(stream->subscription.edge->core), &epoch, &oldest, &newest);
     job->up_to = newest;

@@ -1,6 +1,6 @@
-/* Handles the messages that an enforcement point sends on its stream. Each kind has a function that validates and
- * forwards it. Pings, acknowledgements and goodbyes go to the leases (core_point.h). Sessions and uses go to the log
- * (point_writes.c). */
+/* Handles the messages that an enforcement point sends on its stream. Each kind of message has a function that
+ * validates and forwards it. Pings, acknowledgements and goodbyes (shutdown notices) go to the lease protocol
+ * (core_point.h). Reports of sessions and of grant uses go to the Raft log (point_writes.c). */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -14,8 +14,8 @@
 #include "proto/preview.h"
 #include "store/operations/command_validate.h"
 
-/* Size of a key's string: "\1" and a label, which no request_id of the principal can equal, then 16 bytes in
- * hexadecimal. */
+/* Size of the string from which a report's request key is derived: "\1", a label, and 16 bytes in hexadecimal. The "\1"
+ * keeps the string distinct from every request_id that the principal can choose. */
 #define KEY_TEXT_SIZE 112
 
 static struct request_key key_of(const struct point_stream *stream, const char *what, const struct random_id *id)
@@ -71,13 +71,15 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
     lapse_result result =
         random_id_of("instance", registration->instance.bytes, registration->instance.size, &stream->instance, error);
     if (lapse_is_ok(result))
-        result = parse_scope(stream->subscription.core_request, registration->scope, registration->scope_count, &scope, error);
+        result = parse_scope(stream->subscription.core_request, registration->scope, registration->scope_count, &scope,
+                             error);
     if (lapse_is_ok(result))
         result = choose_lease(stream, registration->lease_ms, registration->grace_ms, error);
     struct random_id process = {{0}};
     if (lapse_is_ok(result) && registration->process.size > 0)
         result = random_id_of("process", registration->process.bytes, registration->process.size, &process, error);
-    /* nanopb skips this field, because every message on the stream would need space for it. */
+    /* Read the locations from the encoded bytes. nanopb skips this field, because otherwise the struct of every message
+     * on the stream would need space for it. */
     struct wire_field field;
     for (struct wire_reader reader = wire_reader(bytes); wire_next(&reader, &field);)
         if (field.number == REGISTRATION_LOCATIONS_TAG && field.type == WIRE_BYTES)
@@ -85,8 +87,8 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
     if (lapse_is_ok(result))
         result = locations_validate(stream->locations, scope, error);
     if (lapse_is_ok(result))
-        stream->locations =
-            core_call_keep(stream->subscription.core_request, (const char *)stream->locations.data, stream->locations.len);
+        stream->locations = core_call_keep(stream->subscription.core_request, (const char *)stream->locations.data,
+                                           stream->locations.len);
     const struct command command = {.type = COMMAND_REGISTER_POINT,
                                     .key = key_of(stream, "register", &stream->instance),
                                     .principal = slice_str(stream->subscription.core_request->principal),
@@ -167,7 +169,8 @@ static lapse_result check_revision(const struct point_stream *stream, uint64_t r
                       revision, stream->subscription.sent_revision);
 }
 
-/* Forwards the watermarks to the core if they have advanced. Returns false if the stream was closed. */
+/* Forwards the revisions that the point has received and enforced to the core, if they have advanced. Returns false if
+ * the stream was closed. */
 static bool forward_ack(struct point_stream *stream, uint64_t received, uint64_t enforced)
 {
     if (received <= stream->received && enforced <= stream->enforced)
@@ -179,7 +182,8 @@ static bool forward_ack(struct point_stream *stream, uint64_t received, uint64_t
         &(struct core_point_notice){.type = POINT_ACK, .received = stream->received, .enforced = stream->enforced});
 }
 
-/* While the gate is open, no revocation waits for the revision that the ping confirms, so the core is not notified. */
+/* Handles a ping. If the edge can renew the lease itself (the renewal gate is open), no revocation waits for the
+ * revision that the ping confirms, so the core is not notified. */
 static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                 struct lapse_error *error)
 {
@@ -219,7 +223,8 @@ static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_Subsc
     return result;
 }
 
-/* Counts a report as a request of its principal, so that a thousand streams get no higher rate than one. */
+/* Counts a report against its principal's request rate, so that a principal with a thousand streams gets no higher rate
+ * than with one. */
 static lapse_result count_request(const struct point_stream *stream, struct lapse_error *error)
 {
     return admission_request(stream->subscription.edge->admission, stream->subscription.entry, clock_boot_ms(), error);
@@ -233,7 +238,7 @@ static lapse_result handle_deregister(struct point_stream *stream, const lapse_v
     stream->left = true;
     stream->left_open = notice.not_ended;
     stream->left_ms = clock_boot_ms();
-    /* If the point is not registered yet, point_registered sends this later. */
+    /* If the point is not registered yet, point_registered sends this notice to the core later. */
     if (stream->core != NULL)
         (void)point_notify_core(stream, &notice);
     return lapse_ok();
@@ -241,8 +246,8 @@ static lapse_result handle_deregister(struct point_stream *stream, const lapse_v
 
 /* --- Messages for the log ----------------------------------------------------------------------------------------- */
 
-/* Queues a report. A malformed or rate-limited report is queued as refused. It is not recorded, but the stream stays
- * open, so that no access is interrupted. */
+/* Queues a report. A malformed or rate-limited report is queued as refused. A refused report is not recorded, but the
+ * stream stays open, so that no access is interrupted. */
 static void begin_report(struct point_stream *stream, struct point_write *write, const struct command *command,
                          lapse_result parsed, struct lapse_error *error)
 {
@@ -272,7 +277,8 @@ static lapse_result handle_session_started(struct point_stream *stream, const la
     lapse_result result = random_id_of("session", began->session.bytes, began->session.size, &session, error);
     if (!lapse_is_ok(result))
         return result;
-    /* A session starts once under each grant and instance. */
+    /* The request key includes the grant and the instance, because a session starts once under each grant and
+     * instance. */
     char instance[2 * sizeof stream->instance.bytes + 1], what[sizeof "began " + GRANT_ID_TEXT_SIZE + sizeof instance];
     slice_to_hex(slice_of(stream->instance.bytes, sizeof stream->instance.bytes), instance);
     (void)snprintf(what, sizeof what, "began %s %s", began->grant_id, instance);
@@ -340,8 +346,9 @@ static lapse_result handle_use(struct point_stream *stream, const lapse_v1_Subsc
     return lapse_ok();
 }
 
-/* Each stream has one batch at a time, so batches need no rate limit here, and take no budget from the reports that
- * revocations wait for. The store limits the number of records per point. */
+/* Handles a batch of grant uses. A stream has only one batch in flight, so batches need no rate limit here, and do not
+ * count against the rate limit of the reports that revocations wait for. The store limits the number of use records per
+ * point. */
 static lapse_result handle_use_batch(struct point_stream *stream, struct slice bytes, struct lapse_error *error)
 {
     struct use_batch batch;
@@ -370,8 +377,9 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
     return result;
 }
 
-/* Revocations wait for an exposure report, so it overtakes the other reports and is not charged to the principal. Past
- * the stream's budget it is an ordinary report, so that a point cannot flood the log. */
+/* Revocations wait for an exposure report, so it overtakes the other reports and is not charged to the principal. Once
+ * the stream has exceeded its rate limit, an exposure report is treated like any other report, so that a point cannot
+ * flood the log. */
 static lapse_result handle_exposures(struct point_stream *stream, struct slice bytes, struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_REPORT_EXPOSURES,
@@ -393,14 +401,14 @@ static lapse_result handle_exposures(struct point_stream *stream, struct slice b
     return result;
 }
 
-/* Returns 0 for an impossible time, which the core then replaces. */
+/* Returns the reported time, or 0 if it is out of range. The core substitutes its own time for 0. */
 static int64_t sanitize_time(int64_t told_ms)
 {
     return told_ms < 0 || told_ms > LIMIT_TIME_MS_MAX ? 0 : told_ms;
 }
 
-/* Users can cause any number of refusals at a point. Their reports therefore have separate budgets, and cannot starve
- * the point's other reports. Excess refusals are dropped. */
+/* Handles a point's report that it has denied access. Users can cause any number of denials, so these reports have
+ * separate rate limits and cannot starve the point's other reports. Reports above the limits are dropped. */
 static lapse_result handle_refusal(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                    struct lapse_error *error)
 {
@@ -435,8 +443,9 @@ static lapse_result handle_registration(struct point_stream *stream, const lapse
 static const struct {
     lapse_result (*handle)(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                            struct lapse_error *error);
-    bool any_time; /* Allowed before Registered is sent. */
-    /* Instead of `handle`, for a message that enters the log as it was encoded. */
+    bool any_time; /* The point may send this message before it has received Registered. */
+    /* Used instead of `handle` for a message that is written to the Raft log without being decoded and encoded
+     * again. */
     lapse_result (*handle_encoded)(struct point_stream *stream, struct slice bytes, struct lapse_error *error);
 } handlers[] = {
     [lapse_v1_SubscribeRequest_registration_tag] = {handle_registration, .any_time = true},

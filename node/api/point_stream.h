@@ -23,12 +23,12 @@ struct point_write {
     struct point_stream *stream;
     enum point_write_kind kind;
     bool repeats;                          /* REGISTER: the instance is already registered. */
-    bool is_urgent;                        /* EXPOSURES: the write overtakes all others. */
+    bool is_urgent;                        /* EXPOSURES: the write is submitted before the stream's queued writes. */
     struct buf command;                    /* The encoded command. */
-    uint64_t held;                         /* Bytes charged to the principal. */
-    struct random_id session;              /* SESSION */
+    uint64_t held;                         /* Bytes of memory that this write counts against the principal's limit. */
+    struct random_id session;              /* SESSION: the ID of the reported session. */
     char request_id[LIMIT_REQUEST_ID + 1]; /* Id for the WriteResult, or empty if none is sent. */
-    struct lapse_error outcome;            /* Set once the outcome is known. */
+    struct lapse_error outcome;            /* The result of the write, once it is known. */
 };
 
 struct point_write_list {
@@ -41,45 +41,53 @@ struct point_stream {
     struct random_id instance;
     char id[LIMIT_POINT_ID + 1];
     uint32_t lease_ms;
-    struct slice locations;           /* From the registration. */
+    struct slice locations;           /* The point's locations, as encoded in its registration. */
     int64_t last_message_ms;          /* When the last message arrived. */
-    bool has_report;                  /* An ExposureReport awaits its result. */
-    struct point_write *registration; /* NULL once the write has started. */
-    struct core_point *core;          /* Set from the registration until the stream is closed. */
-    bool admitted;                    /* The stream was admitted at `admitted_revision`. */
-    bool served;                      /* Registered was sent. */
+    bool has_report;                  /* An ExposureReport of this point is in flight. */
+    struct point_write *registration; /* The pending write of the registration. NULL once that write has started. */
+    /* The core's state for this stream. Set from the registration until the stream is closed. */
+    struct core_point *core;
+    bool admitted; /* The leader has admitted the stream, at `admitted_revision`. */
+    bool served;   /* The Registered message was sent to the point. */
     uint64_t registered_revision, admitted_revision;
 
-    uint64_t received, enforced; /* The watermarks last forwarded to the core. */
-    bool marks_in_pongs;         /* The point has confirmed a revision in a ping. */
-    uint64_t barrier;            /* The newest barrier seen in an event. */
-    bool in_revocation;   /* That barrier may wait for this point, and all events since then have ended grants. */
-    bool owes_mark;       /* Events that a barrier may wait for were skipped, so a mark must be sent. */
-    bool left, left_open; /* The point has sent its goodbye; and it has left sessions open. */
-    int64_t left_ms;      /* When the goodbye arrived. */
-    bool gone;            /* The instance is deregistered. */
+    /* The revisions that the point has received and enforced, as last forwarded to the core. */
+    uint64_t received, enforced;
+    bool marks_in_pongs; /* The point confirms revisions in its pings, so progress marks can be sent in the pongs. */
+    uint64_t barrier;    /* The newest barrier seen in an event. */
+    bool in_revocation;  /* `barrier` may wait for this point, and every event since its first one has ended a grant. */
+    /* Events that a barrier may wait for were filtered out, so the point must be sent a progress mark with their
+     * revision. */
+    bool owes_mark;
+    /* `left`: the point has announced its shutdown. `left_open`: it has reported sessions that it did not terminate. */
+    bool left, left_open;
+    int64_t left_ms; /* When the point announced its shutdown. */
+    bool gone;       /* The instance is deregistered. */
 
     /* While the stream is not writable, only the pong for the newest ping is kept. */
     bool owes_pong;
     uint64_t pong_sequence;
     struct renewal pong;
 
-    struct audit_job check;      /* Its `claim` is the head that the point presented. */
-    bool claims;                 /* The point presented a head. */
-    struct audit_position known; /* The last position that the point has seen. Revision 0 means none. */
-    bool known_by_hash;          /* The point also sent `known.head`. */
+    /* The audit job that verifies the signed head in the point's registration (`check.claim`). */
+    struct audit_job check;
+    bool claims; /* The point's registration contained a signed head. */
+    /* The last position in the cluster's history that the point has seen. Revision 0 means none. */
+    struct audit_position known;
+    bool known_by_hash; /* The point also sent the audit hash of that position (`known.head`). */
     /* The data with which the point verifies the cluster's history. Kept until Registered is sent. */
     struct buf history;
-    bool checking;               /* `check` is at the audit. */
-    bool check_holds;            /* Nothing is served until the audit responds. */
+    bool checking;               /* The job `check` was submitted and has not completed. */
+    bool check_holds;            /* No events or renewals are sent until the job `check` completes or times out. */
     int64_t check_ms;            /* When `check` was submitted. */
-    uint64_t membership_version; /* Of the membership that was sent last. */
-    uint64_t head_revision;      /* Revision of the last head sent, or 0. */
-    int64_t head_ms;             /* When that head was sent. */
+    uint64_t membership_version; /* Version of the cluster membership that was last sent to the point. */
+    uint64_t head_revision;      /* Revision of the last signed head that was sent to the point, or 0. */
+    int64_t head_ms;             /* When the last signed head was sent. */
 
-    bool has_batch; /* A batch of uses awaits its result. */
+    bool has_batch; /* A batch of grant uses from this point is in flight. */
     struct h2_budget pings, messages, refusals, urgent_reports;
-    struct point_write_list submitted;   /* Writes at the core. Together with `results`, at most LIMIT_POINT_WRITES. */
+    /* Writes that were submitted to the core. This list and `results` hold at most LIMIT_POINT_WRITES in total. */
+    struct point_write_list submitted;
     struct point_write_list waiting; /* Writes that are not submitted yet. */
     struct point_write_list results; /* Results that wait for the stream to become writable. */
     struct fair_entry in_line; /* Entry in the edge's queue of streams whose next write waits for a slot at the core. */
@@ -88,7 +96,8 @@ struct point_stream {
 /* service_enforcement.c */
 /* Logs why the point's stream was closed or its report was refused, at most once a second. */
 void point_log_warning(const struct point_stream *stream, const char *what, const char *message);
-/* Handle a registration that was committed at `revision`, and one that was refused. */
+/* point_registered handles a registration that was committed at `revision`. point_not_registered handles a refused
+ * registration. */
 void point_registered(struct point_stream *stream, uint64_t revision);
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error);
 
@@ -102,23 +111,25 @@ void point_serve_when_ready(struct point_stream *stream);
 /* Parses the head in a registration. Fails with INVALID_ARGUMENT. */
 lapse_result point_parse_head(struct point_stream *stream, const lapse_v1_SignedHead *head,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* Parses the last position that the point has seen. Fails with INVALID_ARGUMENT. */
+/* Parses the last history position that the point has seen. Fails with INVALID_ARGUMENT. */
 lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Registration *registration,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Checks that the cluster's history, as confirmed by a quorum, continues from that position. Otherwise closes the
- * stream and returns false. */
+/* Checks that the cluster's history, as confirmed by a quorum, continues from the last position that the point has
+ * seen. Otherwise closes the stream and returns false. */
 bool point_verify_history(struct point_stream *stream);
-/* Has the audit verify the head and the position, once the registration is committed. The result may close the
- * stream. */
+/* Submits an audit job that verifies the point's signed head and last known position. Call it once the registration is
+ * committed. The job's result may close the stream. */
 void point_check_head(struct point_stream *stream);
 void point_check_tick(struct point_stream *stream, int64_t now_ms);
-/* Sends the newest head, if it is new and one is due. */
+/* Sends the node's newest signed head, if the point does not have it yet and the interval between two heads has
+ * elapsed. */
 void point_send_head(struct point_stream *stream, int64_t now_ms);
 
 /* point_messages.c: handles a message that follows the point's registration. Closes the stream if the message is not
  * allowed. */
 void point_handle(struct point_stream *stream, struct slice message);
-/* Parses the first message into the opening call and `write`. Fails with INVALID_ARGUMENT or OUT_OF_RANGE. */
+/* Parses the first message into the subscription's first core call and into `write`. Fails with INVALID_ARGUMENT or
+ * OUT_OF_RANGE. */
 lapse_result point_parse_registration(struct point_stream *stream, struct slice message, struct point_write *write,
                                       struct lapse_error *error) LAPSE_MUST_USE;
 bool point_notify_core(struct point_stream *stream, const struct core_point_notice *notice);
@@ -126,12 +137,13 @@ bool point_notify_core(struct point_stream *stream, const struct core_point_noti
 /* point_writes.c */
 struct point_write *point_write_new(struct point_stream *stream, enum point_write_kind kind);
 void point_write_free(struct point_write *write);
-/* Takes ownership of `write` and queues it for the core. The outcome is sent to the point or logged. That of REGISTER
- * goes to point_registered, and a refusal closes the stream. Also closes the stream if too many writes are queued. */
+/* Takes ownership of `write` and queues it for the core. The outcome is sent to the point or logged. A committed
+ * registration calls point_registered, and a refused registration closes the stream. Also closes the stream if too many
+ * writes are queued. */
 void point_write_begin(struct point_stream *stream, struct point_write *write);
 /* Sends the pending results and resumes the writes that waited for them. Call it when the stream becomes writable. */
 void point_writes_resume(struct point_stream *stream);
-/* Drops the queued writes. Those at the core are dropped when they complete. */
+/* Drops the queued writes. Writes that were already submitted to the core are dropped when they complete. */
 void point_writes_drop(struct point_stream *stream);
 
 #endif

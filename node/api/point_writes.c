@@ -4,16 +4,16 @@
  *                            |                                     '-> log (refused sessions), point_registered
  *                            '--too many: the stream is closed
  *
- * Writes start in order, but several are in flight at once. The two writes about one session never are, so that its end
- * cannot overtake its start if the leader changes in between.
+ * Writes start in order, but several are in flight at once. The start and the end of one session are never in flight
+ * together, so that the end cannot overtake the start if the leader changes in between.
  *
  * The streams of an edge share LIMIT_EDGE_POINT_WRITES slots at the core. When all are taken, the streams queue for the
  * next free one. The queue is round-robin over principals, and then over a principal's streams, one slot at a time.
  * Thus a thousand streams with fifty reports each delay neither a stream with one report nor another caller's write.
  *
- * The registration of a reconnecting point takes no slot. It changes nothing, so it never enters the log
- * (docs/design/replication.md#commands-that-change-nothing). It also must not wait, because the point's lease is
- * running out. */
+ * The registration of a reconnecting point takes no slot. Such a registration changes nothing, so it never enters the
+ * log (docs/design/replication.md#commands-that-change-nothing). The registration also must not wait, because the
+ * point's lease is running out. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -222,7 +222,8 @@ static bool has_free_slot(const struct point_reports *reports)
     return reports->n_submitted < LIMIT_EDGE_POINT_WRITES;
 }
 
-/* Starts the stream's ready writes. A write that needs a slot never overtakes the queued streams. */
+/* Starts the stream's ready writes. A write that needs a slot at the core waits behind the streams that are already
+ * queued for one. */
 static void start_writes(struct point_stream *stream)
 {
     const struct point_reports *reports = reports_of(stream);

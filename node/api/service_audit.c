@@ -5,9 +5,9 @@
  *                  |                                        |   v
  *                  +-- periodic recheck of the roles        +-- messages (Tail, Evidence), when writable
  *
- * The core first does a quorum read, and the job waits until the database has that revision. The response therefore
- * includes everything that was acknowledged before the call. A stream requests its next piece only when it is
- * writable. */
+ * The core first does a quorum read, and the job waits until the audit database has the revision of that read. The
+ * response therefore includes everything that was acknowledged before the call. A stream requests its next chunk of
+ * records only when it is writable. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,7 +27,7 @@
 #include "proto/lapse/v1/audit.pb.h"
 
 /* Maximum time for which a caller can read after losing its role. A role that comes from a grant is rechecked before
- * each piece. */
+ * each chunk of records. */
 #define RECHECK_US (5ll * 1000 * 1000)
 #define STREAM_RECORDS 1000u
 
@@ -37,8 +37,9 @@ struct audit_call {
     struct core_call *core_request; /* Reused for every call to the core. */
     struct audit_job job;           /* Reused for every request to the audit. */
     bool at_core, at_audit;
-    bool opened;    /* The job was submitted at least once. */
-    bool has_piece; /* `job` holds a piece that waits for the core's recheck. */
+    bool opened; /* The job was submitted at least once. */
+    /* `job` holds a chunk of records that is sent only after the core has rechecked the caller's roles. */
+    bool has_piece;
     bool writable, ended;
     bool from_now; /* Tail: start after the current revision. */
     int64_t checked_us;
@@ -90,7 +91,8 @@ static void submit_to_audit(struct audit_call *call)
 {
     struct audit_job *job = &call->job;
     buf_clear(&job->response);
-    /* A node without a quorum receives no records. The periodic recheck needs a quorum, and so closes its idle tails. */
+    /* A node without a quorum receives no records. Wake an idle Tail stream for the periodic recheck of roles, which
+     * fails without a quorum and so closes the stream. */
     job->idle_us = call->checked_us + RECHECK_US;
     call->at_audit = audit_submit(core_audit(call->edge->core), job);
     if (!call->at_audit)
@@ -178,7 +180,7 @@ static void on_job_mail(struct mail *mail)
 
 /* Returns whether the caller may run the job. Auditors and operators read everything. Approvers also read probe
  * results, which concern the access that they approve. Any other caller with a role reads only the records of its own
- * grants. A head reveals nothing about any principal. */
+ * grants. A signed head needs no special role, because it reveals nothing about any principal. */
 static bool may_read(struct audit_call *call)
 {
     const struct core_call *core_request = call->core_request;

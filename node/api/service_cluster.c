@@ -65,8 +65,8 @@ static lapse_result prepare_set_domain(const struct unary_request *request, stru
     lapse_result result = proto_decode(lapse_v1_SetDomainRequest_fields, request->bytes, &message, error);
     if (!lapse_is_ok(result))
         return result;
-    /* This is checked here because the store has only names, not certificates. It ensures that an operator who removes
-     * a domain remains an operator, and can add it again. */
+    /* Refuse to remove the trust domain of the caller's own certificate, so that the caller remains an operator and can
+     * add the domain again. The store cannot check this, because it has only names and no certificates. */
     if (!message.is_local &&
         slice_equal(principal_trust_domain(slice_str(request->certified)), slice_str(message.domain)))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
@@ -271,7 +271,7 @@ static lapse_result prepare_upgrade(const struct unary_request *request, struct 
     struct command command = {
         .type = COMMAND_SET_FEATURE_LEVEL,
         .set_feature_level = {.feature_level = call->upgrade.level, .points_to_fence = call->upgrade.skip_points}};
-    /* Every cluster is at least at the first level, so no command is needed for it. */
+    /* Every cluster has at least the first feature level, so a request for that level needs no command. */
     return command.set_feature_level.feature_level == LEVEL_FIRST
                ? result
                : parse_command(call, &command, message.request_id, NULL, error);

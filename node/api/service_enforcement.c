@@ -26,13 +26,14 @@
 #include "node/api/services.h"
 #include "proto/api/encode.h"
 
-/* Progress marks are sent as often as a point pings, unless its pongs carry them. */
+/* Number of progress marks (messages with the current revision) per lease duration, which equals the point's ping rate.
+ * No separate marks are sent if the pongs carry them. */
 #define MARKS_PER_LEASE 3u
 #define LOG_INTERVAL_MS 1000
 /* The rate at which this node's points reconnect to the other nodes when it fails
  * (docs/design/network.md#reconnecting-after-a-node-failure). */
 #define RECONNECTS_PER_SECOND 400
-/* Standby connections are not urgent, so the points open them at a fraction of that rate. */
+/* Standby connections are not urgent, so the points spread them over this many times the window for reconnects. */
 #define STANDBY_WINDOW_FACTOR 4
 #define STANDBY_WINDOW_MS_MIN 200
 
@@ -70,7 +71,8 @@ static bool is_about_use(const struct ring_event *event)
     }
 }
 
-/* Returns true if a report of this point may resolve the exposures of the instance that has ended. */
+/* Returns true if a report from this stream's point may resolve the exposures of another instance, whose end `ended`
+ * describes. */
 static bool may_resolve(const struct point_stream *stream, const struct ring_event *ended)
 {
     return slice_equal(ended->principal, slice_str(stream->subscription.core_request->principal)) &&
@@ -88,10 +90,11 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
     bool wanted = !stream->left && concerns;
     if (event->type == STORE_EVENT_POINT_ENDED)
         stream->gone = stream->gone || is_mine;
-    /* A point must acknowledge the last event of a revoking command. That may be the end of a child grant, for any
-     * cause and outside the point's scope, or the completion of a bulk revocation. If that event is not sent, a mark is
-     * sent instead. The first event's resource is the barrier's scope, so other points get no mark. A stream may,
-     * however, start after the first event. */
+    /* A point must acknowledge the last event of a revoking command. That event may be the end of a child grant, for
+     * any cause and outside the point's scope, or the completion of a bulk revocation. If that event is not sent, a
+     * progress mark with its revision is sent instead. The resource of the command's first event is the barrier's
+     * scope, so points outside that scope get no mark. A stream that starts after the first event cannot determine the
+     * scope, and gets the mark. */
     if (event->barrier != 0 && event->barrier != stream->barrier) {
         stream->in_revocation =
             stream->barrier == 0 || scope_overlaps(subscription->core_request->scan.scope, event->resource);
@@ -169,11 +172,12 @@ static void start_serving(struct point_stream *stream)
     uint64_t epoch = subscription->epoch;
     bool resumes = epoch != 0 || subscription->revision != 0;
     const char *resync = subscription_resume(subscription);
-    /* The instance was deregistered and has registered again. No lease has covered its cached state since then. */
+    /* A cursor from before the registration means that the instance was deregistered and has registered again. No lease
+     * covered its cache in between, so it needs a snapshot. */
     if (resync == NULL && subscription->revision < stream->registered_revision)
         resync = "the requested revision is older than this registration";
-    /* The point may acknowledge its current revision again, because another node may not have reported it to the
-     * leader. */
+    /* The point may acknowledge its current revision again, because another node may not have reported the first
+     * acknowledgement to the leader. */
     subscription->sent_revision = epoch == subscription->epoch ? subscription->revision : 0;
     stream->served = true;
     stream->last_message_ms = clock_boot_ms();
@@ -190,8 +194,8 @@ static void start_serving(struct point_stream *stream)
         subscription_stream(subscription);
 }
 
-/* Starts serving once the point is admitted. The core has applied the admission's revision, so the ring has it too,
- * however the threads are scheduled. */
+/* Starts serving once the leader has admitted the point. The core has applied the admission's revision, so the event
+ * ring has that revision too, however the threads are scheduled. */
 static void serve_when_ready(struct subscription *subscription)
 {
     struct point_stream *stream = stream_of(subscription);
@@ -220,8 +224,8 @@ static void on_admitted(void *owner, uint64_t revision, bool again)
     serve_when_ready(&stream->subscription);
 }
 
-/* Sends the pending pong. It carries a mark only if no other mark is owed, so no revocation waits for its
- * confirmation. */
+/* Sends the pending pong. The pong carries a progress mark only if no separate mark is pending, so a revocation never
+ * has to wait until the point confirms the pong's mark in its next ping. */
 static void send_pong(struct point_stream *stream)
 {
     struct subscription *subscription = &stream->subscription;
@@ -322,8 +326,8 @@ void point_registered(struct point_stream *stream, uint64_t revision)
 
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error)
 {
-    /* The instance was deregistered before it connected, or this node allows a different lease than the node where it
-     * registered. */
+    /* These codes mean that the instance was deregistered before it connected, or that this node allows a different
+     * lease duration than the node where it registered. */
     if (error->code == LAPSE_FAILED_PRECONDITION || error->code == LAPSE_ALREADY_EXISTS)
         end_instance(stream, LEASE_END_UNKNOWN);
     else
@@ -357,7 +361,8 @@ static void on_tick(struct subscription *subscription, int64_t now_ms)
     point_send_head(stream, now_ms);
     if (stream->left && now_ms - stream->left_ms >= LIMIT_POINT_LEAVE_MS)
         subscription_end(subscription, LAPSE_OK, NULL);
-    /* A frozen point keeps its connection. Without a stream it becomes absent, and its work gets an exposure. */
+    /* A frozen point keeps its connection open, so close its stream after a timeout. The leader then treats the point
+     * as absent, and an exposure is opened for the access that it may still allow. */
     else if (stream->served && now_ms - stream->last_message_ms >= stream->lease_ms + LIMIT_POINT_SILENT_MS)
         subscription_end(subscription, LAPSE_UNAVAILABLE,
                          "timeout: the enforcement point has not sent a ping for longer than its lease; reconnect");
@@ -371,7 +376,7 @@ static void on_ended(struct subscription *subscription)
     if (stream->core != NULL)
         core_point_close(stream->core);
     stream->core = NULL;
-    /* The result of the check is no longer needed. */
+    /* The result of the audit's check of the point's signed head is no longer needed. */
     if (stream->checking)
         audit_abandon(core_audit(stream->subscription.edge->core), &stream->check);
     point_writes_drop(stream);
@@ -436,8 +441,8 @@ static void on_message(struct grpc_call *grpc, struct slice message)
         point_handle(stream, message);
 }
 
-/* Handles the end of the point's messages. Without pings it gets no renewals, so the stream is closed, unless it waits
- * for its deregistration. */
+/* Handles the end of the point's messages. A point that cannot ping gets no lease renewals, so the stream is closed,
+ * unless the point waits for its deregistration. */
 static void on_half_close(struct grpc_call *grpc)
 {
     struct point_stream *stream = grpc_call_data(grpc);

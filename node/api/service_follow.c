@@ -19,9 +19,9 @@
 
 struct follow {
     struct edge *edge;
-    struct grpc_call *grpc;  /* NULL once the stream is closed. */
+    struct grpc_call *grpc;         /* NULL once the stream is closed. */
     struct core_call *core_request; /* Reused for every call to the core. */
-    bool waits;              /* `core_request` is at the core. */
+    bool waits;                     /* `core_request` was submitted to the core and has not completed. */
     bool writable;
     bool ended;
     struct admission_entry *entry;
@@ -56,7 +56,8 @@ static void submit_call(struct follow *follow, enum core_op op)
         finish_follow(follow, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
 }
 
-/* Requests the next message if there may be one and it can be sent. */
+/* Requests the next progress message from the core, unless the stream has ended, is not writable, or has a request in
+ * flight. */
 static void request_next(struct follow *follow)
 {
     if (follow->grpc != NULL && !follow->ended && !follow->waits && follow->writable)

@@ -48,7 +48,8 @@ static lapse_result prepare_apply_changes(const struct unary_request *request, s
     return result;
 }
 
-/* Rejects `wait` for a lock on a point. Such a lock has no barrier, and takes effect when the point's lease expires. */
+/* Rejects `wait` for a lock on a point. A lock on a point has no barrier, and takes effect when the point's lease
+ * expires. */
 static lapse_result may_wait_for(struct slice bytes, uint32_t wait, struct lapse_error *error)
 {
     struct lock lock;
@@ -257,7 +258,7 @@ static lapse_result prepare_report_standing(const struct unary_request *request,
     return result;
 }
 
-/* The names come from a database, so an invalid one is not an error. It matches no person. */
+/* The names are those of database users, so an invalid name is not an error: it just matches no person. */
 static lapse_result prepare_find_leavers(const struct unary_request *request, struct core_call *call,
                                          struct lapse_error *error)
 {
@@ -330,8 +331,8 @@ static lapse_result prepare_put_scim_client(const struct unary_request *request,
 
 /* --- Lists -------------------------------------------------------------------------------------------------------- */
 
-/* A page token is a name from the list, and must have its prefix. Any other token would return an empty or a wrong
- * page. */
+/* A page token must be a name from the list, and so must start with the requested prefix. Any other token would return
+ * an empty or a wrong page. */
 static lapse_result check_page_token(const lapse_v1_ListObjectsRequest *message, struct lapse_error *error)
 {
     bool good =

@@ -13,7 +13,7 @@
 #include "proto/policy/names.h"
 #include "store/operations/command_validate.h"
 
-/* A size that fits most commands, and the grants in their responses. */
+/* Initial size of a call's command and response buffers. It fits most commands, and the grants in their responses. */
 #define USUAL_BYTES 1000u
 
 /* The key is a truncated SHA-256 of (principal, NUL, request_id), so no caller can use up or guess another principal's
@@ -58,7 +58,7 @@ lapse_result parse_command(struct core_call *call, struct command *command, cons
     if (lapse_is_ok(result))
         result = command_validate(command, error);
     /* A valid command always fits, because LIMIT_COMMAND_BYTES is the sum of all limits. The response buffer is
-     * allocated here too, so that the thread that frees it is the one that allocated it. */
+     * allocated here too, so that the edge thread both allocates and frees it. */
     if (lapse_is_ok(result))
         CHECK(lapse_is_ok(buf_reserve(&call->command, USUAL_BYTES)) &&
               lapse_is_ok(buf_reserve(&call->response, USUAL_BYTES)) &&
@@ -197,7 +197,7 @@ static lapse_result validate_query(const lapse_v1_CheckRequest *message, struct 
     lapse_result result = lapse_ok();
     if (message->token_sha256.size != 0 && message->token_sha256.size != 32)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token_sha256 must be 32 bytes long or empty");
-    /* With a token, the subject is optional, because the token's grant has it. */
+    /* A check by token needs no subject, because the token's grant supplies the subject. */
     if (message->token_sha256.size == 0 || message->subject[0] != '\0')
         result = principal_validate(slice_str(message->subject), "subject", error);
     if (lapse_is_ok(result))

@@ -15,12 +15,12 @@
     lapse_result result = proto_decode_zeroed(type_##_fields, (bytes_), (message_), (error_))
 
 /* Sets the command's principal, request key and grant id (unless `grant_id` is NULL), and canonicalizes its names. Then
- * validates it and encodes it into the call. An empty request_id gets a random key, so the caller cannot retry the call
- * safely, but this node still can. */
+ * validates the command and encodes it into the call. An empty request_id gets a random key, so the caller cannot retry
+ * the call safely, but this node can still retry the command. */
 lapse_result parse_command(struct core_call *call, struct command *command, const char *request_id,
                            const char *grant_id, struct lapse_error *error) LAPSE_MUST_USE;
 /* Gets the bytes of a message nested in a well-formed message. Rejects a field that occurs twice. Protobuf would merge
- * the two, but the caller's intent would be ambiguous, and no encoder writes that. */
+ * the two occurrences, but the caller's intent would be ambiguous, and no encoder writes a field twice. */
 lapse_result parse_nested(struct slice bytes, uint32_t number, const char *name, struct slice *value,
                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_grant_id(const char *text, struct grant_id *id, struct lapse_error *error) LAPSE_MUST_USE;

@@ -11,7 +11,7 @@
 #include "proto/lapse/v1/enforcement.pb.h"
 #include "proto/model.h"
 
-/* Parses the last point of the previous page: its registration revision, then its id. */
+/* Parses a page token, which identifies the last point of the previous page by its registration revision and its id. */
 static lapse_result parse_point_token(struct core_call *call, const char *token, struct lapse_error *error)
 {
     char revision[17] = "";
@@ -65,7 +65,8 @@ static lapse_result prepare_find_points(const struct unary_request *request, str
     return result;
 }
 
-/* Parses the last session of the previous page: its point's registration revision, then its id. */
+/* Parses a page token, which identifies the last session of the previous page by its point's registration revision and
+ * the session's id. */
 static lapse_result parse_session_token(struct core_call *call, const char *token, struct lapse_error *error)
 {
     char revision[17] = "";

@@ -18,9 +18,11 @@ struct unary_call {
     struct core_call *core; /* NULL before the call is accepted and after it has completed. */
     struct grpc_call *grpc; /* NULL once the stream is closed. */
     struct admission *admission;
-    struct admission_entry *entry; /* The caller's entry. The call is in flight until the stream closes. */
-    uint64_t held;                 /* Bytes reserved for a large response, until this struct is freed. */
-    uv_timer_t turn;               /* Open while `core` is delayed by the rate limit. */
+    /* The caller's entry in the admission table. The call counts as in flight until the stream closes. */
+    struct admission_entry *entry;
+    uint64_t held; /* Bytes reserved for a large response, until this struct is freed. */
+    /* Timer that delays the submission of `core` when the caller exceeds its write rate. Open only during the delay. */
+    uv_timer_t turn;
 };
 
 static void release_call(struct unary_call *call)
@@ -153,8 +155,9 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     call->turn.data = call;
 }
 
-/* A call is in flight while its stream is open. The core's remaining work for a closed stream is bounded by its timeout
- * and by the core's mailbox. A call that waits for a barrier is abandoned. */
+/* A call counts against the caller's limit of calls in flight only while its stream is open. The core's remaining work
+ * for a closed stream is bounded by its timeout and by the core's mailbox. A call that waits for a barrier is
+ * abandoned. */
 void unary_on_close(struct grpc_call *grpc)
 {
     struct unary_call *call = grpc_call_data(grpc);

@@ -18,7 +18,8 @@
 struct watch {
     struct subscription subscription;
     bool wants_snapshot;
-    bool wants_all; /* The watch has no filter and its caller sees everything. This common case skips the filtering. */
+    /* The watch has no filter and its caller sees everything. Events are not filtered in this common case. */
+    bool wants_all;
 };
 
 static struct watch *watch_of(struct subscription *subscription)
@@ -31,10 +32,10 @@ static struct watch *watch_of(struct subscription *subscription)
 static void on_reauthorized(struct subscription *subscription)
 {
     const struct store_filter *filter = &subscription->core_request->scan.filter;
-    watch_of(subscription)->wants_all = filter->subject.len == 0 && subscription->core_request->scan.scope.len == 0 &&
-                                        filter->requester.len == 0 && filter->person.len == 0 &&
-                                        filter->responsible.len == 0 && filter->states == 0 &&
-                                        grant_id_is_zero(filter->parent) && core_call_sees_all(subscription->core_request);
+    watch_of(subscription)->wants_all =
+        filter->subject.len == 0 && subscription->core_request->scan.scope.len == 0 && filter->requester.len == 0 &&
+        filter->person.len == 0 && filter->responsible.len == 0 && filter->states == 0 &&
+        grant_id_is_zero(filter->parent) && core_call_sees_all(subscription->core_request);
 }
 
 /* Returns the state by which the filter judges an event. A watch of ACTIVE grants must also receive the events that end
@@ -51,7 +52,7 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
     if ((event->type == STORE_EVENT_STANDING_SCANNED || event->type == STORE_EVENT_EXPOSURE_OPENED ||
          event->type == STORE_EVENT_EXPOSURE_RESOLVED) &&
         (subscription->core_request->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0)
-        return false; /* These events reveal ways to bypass Lapse. */
+        return false; /* Only operators and auditors get these events, which reveal ways to bypass Lapse. */
     if (watch_of(subscription)->wants_all)
         return true;
     if (event->locks)
@@ -61,7 +62,8 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
     const struct core_scan *scan = &subscription->core_request->scan;
     if (scan->scope.len > 0 && !scope_overlaps(scan->scope, event->resource))
         return false;
-    /* Apply store_filter_matches, as snapshots do, to the members that a scope can select. */
+    /* Build a partial grant from the event, with the members that a watch's scope can select. Then apply
+     * store_filter_matches to it, as snapshots do. */
     const struct grant grant = {.id = event->grant,
                                 .parent = event->parent,
                                 .state = state_for_filter(&scan->filter, event),
@@ -114,8 +116,8 @@ static const struct subscription_handler watch_handler = {
     .resyncs = METRIC_RESYNCS,
 };
 
-/* Parses the scope. Its resource selects by overlap, unlike that of a list: a grant on a subtree also allows access to a
- * narrower scope. */
+/* Parses a watch's scope. Unlike a list's filter, the scope selects every grant whose resource overlaps it, because a
+ * grant on a subtree also allows access to a narrower scope. */
 static lapse_result parse_watch_scope(struct core_call *call, const lapse_v1_Filter *scope, struct lapse_error *error)
 {
     lapse_result result = parse_filter(call, scope, error);

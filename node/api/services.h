@@ -25,7 +25,7 @@ typedef lapse_result (*unary_prepare)(const struct unary_request *request, struc
 struct unary_method {
     enum core_op op;
     unary_prepare prepare;
-    enum command_type command; /* For a `prepare` that serves several commands, or several lists. */
+    enum command_type command; /* Selects the command or the list, if one `prepare` function serves several methods. */
     enum object_kind list;
     bool takes_turns; /* The method writes without revoking access, so `writes-per-second` limits it. */
 };
@@ -37,8 +37,8 @@ struct unary_request {
 };
 void unary_on_message(struct grpc_call *call, struct slice message);
 void unary_on_close(struct grpc_call *call);
-/* An entry of a table at file scope. The variable arguments are `prepare` and then the other members that the method
- * sets. */
+/* Defines a unary method in a table of methods at file scope. The variable arguments are `prepare` and then the other
+ * members of struct unary_method that the method sets. */
 #define UNARY_METHOD(path_, op_, ...)                                                                                  \
     {                                                                                                                  \
         .path = (path_), .on_message = unary_on_message, .on_close = unary_on_close,                                   \

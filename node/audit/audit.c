@@ -23,7 +23,7 @@ static void items_free(struct audit_items *items)
 static bool inbox_put(struct audit_inbox *inbox, uint64_t from, struct slice frame)
 {
     if (inbox->n >= LIMIT_AUDIT_FRAMES)
-        return false; /* The sender retransmits. */
+        return false; /* The frame is dropped, and its sender retransmits it. */
     struct audit_inbox_frame *copy = mem_alloc(sizeof *copy + frame.len);
     *copy = (struct audit_inbox_frame){.from = from, .len = (uint32_t)frame.len};
     memcpy(copy->bytes, frame.data, frame.len);
@@ -51,7 +51,8 @@ static void inbox_free(struct audit_inbox *inbox)
 /* --- Input from the core ------------------------------------------------------------------------------------------ */
 
 /* Queues an item. Takes over the caller's reference to `holder`. */
-static void queue_item(struct audit *audit, const struct audit_position *log_position, struct blob *holder, struct slice event)
+static void queue_item(struct audit *audit, const struct audit_position *log_position, struct blob *holder,
+                       struct slice event)
 {
     struct audit_item *item = STAILQ_FIRST(&audit->spare);
     if (item != NULL) {
@@ -60,13 +61,14 @@ static void queue_item(struct audit *audit, const struct audit_position *log_pos
     } else {
         item = mem_alloc(sizeof *item);
     }
-    *item = (struct audit_item){.log_position = *log_position, .before = audit->last.head, .holder = holder, .event = event};
+    *item = (struct audit_item){
+        .log_position = *log_position, .before = audit->last.head, .holder = holder, .event = event};
     STAILQ_INSERT_TAIL(&audit->outgoing, item, entry);
     atomic_fetch_add_explicit(&audit->queued_bytes, audit_item_bytes(item), memory_order_relaxed);
 }
 
-/* Queues the chain's current position, which turns the dropped events before it into a gap. It waits until the queue is
- * half empty, so that a burst causes few gaps (LIMIT_AUDIT_GAPS). */
+/* After events were dropped, queues the hash chain's current position, so that the writer records them as a gap. This
+ * waits until the queue is half empty, so that a burst causes few gaps (LIMIT_AUDIT_GAPS). */
 static void report_dropped(struct audit *audit)
 {
     if (!audit->dropped ||
@@ -76,7 +78,8 @@ static void report_dropped(struct audit *audit)
     queue_item(audit, &audit->last, NULL, slice_of(NULL, 0));
 }
 
-void audit_event(struct audit *audit, const struct audit_position *log_position, struct blob *holder, struct slice event)
+void audit_event(struct audit *audit, const struct audit_position *log_position, struct blob *holder,
+                 struct slice event)
 {
     CHECK(event.len > 0 && log_position->revision == audit->last.revision + 1);
     report_dropped(audit);
@@ -102,9 +105,9 @@ static void hand_over(struct audit *audit)
         CHECK(pthread_cond_signal(&audit->work) == 0);
 }
 
-/* The writer may be descheduled for a long time while it holds the lock, so this only tries the lock, and the next
- * flush follows soon. Written items and their events are freed here rather than by the writer, because free() takes a
- * lock that the core's malloc() needs. */
+/* The writer may be descheduled for a long time while it holds the lock, so this function only tries the lock, and
+ * leaves the items to the next flush if that fails. Written items and their events are freed here rather than by the
+ * writer, because free() takes a lock that the core's malloc() needs. */
 bool audit_flush(struct audit *audit)
 {
     struct audit_items written = STAILQ_HEAD_INITIALIZER(written);

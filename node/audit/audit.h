@@ -5,9 +5,9 @@
  *                                          |      ^                          |
  *                     ranges of peers, heads      frames of peers <----------+
  *
- * The core never waits for the audit. Events that do not fit into the queue become a gap. Gaps are filled from other
- * nodes, backwards from their end, so that every piece is verified against a hash that is already known. Data from a
- * peer never replaces data in the database.
+ * The core never waits for the audit. Events that do not fit into the queue become a gap, which is a range of missing
+ * records. Gaps are filled from other nodes, backwards from their end, so that every fetched chunk is verified against
+ * a hash that is already known. Data from a peer never replaces data in the database.
  *
  * The data directory contains these files:
  * - audit/ is the database (db/audit_db.h).
@@ -40,11 +40,13 @@ struct audit_options {
     const char *cluster; /* The cluster's id. */
     uint64_t node_id;
     uint64_t reserve_bytes;
-    uint64_t cache_bytes;        /* Cache limit for all SQLite databases of this process, or 0 for none. */
-    int64_t gather_us;           /* Time for which records are batched into one transaction. 0 means 20 ms. */
-    uint64_t segment_records;    /* For a new database. 0 means LIMIT_AUDIT_SEGMENT. */
-    int64_t keep_ms;             /* Closed segments whose records are all older are removed. 0 disables this. */
-    uint64_t keep_bytes;         /* The oldest segments are removed while the total is larger. 0 disables this. */
+    uint64_t cache_bytes;     /* Cache limit for all SQLite databases of this process, or 0 for none. */
+    int64_t gather_us;        /* Time for which records are batched into one transaction. 0 means 20 ms. */
+    uint64_t segment_records; /* For a new database. 0 means LIMIT_AUDIT_SEGMENT. */
+    /* Retention by age: a closed segment is removed when all its records are older than this. 0 means no limit. */
+    int64_t keep_ms;
+    /* Retention by size: the oldest segments are removed while the database is larger than this. 0 means no limit. */
+    uint64_t keep_bytes;
     struct audit_position start; /* The store's position before this process applies anything. */
 };
 
@@ -53,9 +55,9 @@ struct audit_handler {
     void (*send)(void *arg, uint64_t to, struct slice frame);
 };
 
-/* Loads or creates the key, and starts the threads. If the database cannot be opened, that is retried later. If it
- * fails verification, it is set aside. Only a problem with the key causes an error (FAILED_PRECONDITION or
- * UNAVAILABLE). */
+/* Loads or creates the key, and starts the threads. If the database cannot be opened, the writer retries later. A
+ * database file that fails verification is renamed to FILE.bad-TIME. Only a problem with the key causes an error
+ * (FAILED_PRECONDITION or UNAVAILABLE). */
 lapse_result audit_open(const struct audit_options *options, const struct audit_handler *handler, void *arg,
                         struct audit **audit, struct lapse_error *error) LAPSE_MUST_USE;
 /* Writes the queued events, fails pending jobs with UNAVAILABLE, and stops the threads. `handler` is not called
@@ -75,8 +77,8 @@ void audit_event(struct audit *audit, const struct audit_position *log_position,
 bool audit_flush(struct audit *audit);
 /* Reports that a snapshot has replaced the store. The skipped revisions become a gap. */
 void audit_replaced(struct audit *audit, const struct audit_position *log_position);
-/* Returns whether all records up to `revision`, except for gaps, are on disk, so that the log may be dropped up to
- * there. If not, requests a sync from the writer. */
+/* Returns whether all records up to `revision`, except for gaps, are on disk, so that the Raft log may be compacted up
+ * to that revision. If not, requests a sync from the writer. */
 bool audit_is_durable(struct audit *audit, uint64_t revision);
 /* Sets the cluster time for signed heads. */
 void audit_set_time(struct audit *audit, int64_t time_ms);
@@ -87,21 +89,22 @@ void audit_receive(struct audit *audit, uint64_t from, struct slice frame);
 
 /* --- Thread-safe functions ---------------------------------------------------------------------------------------- */
 
-/* The state that is available without a query, for metrics, status and the leader's refusals. */
+/* The audit's state that is available without a query. It is used for metrics, for the node's status, and by the leader
+ * to refuse commands while the disk is full. */
 struct audit_status {
     uint64_t revision;   /* All records up to this revision are in the database. */
     uint64_t newest;     /* Revision of the newest record. */
     uint64_t gaps_total; /* Gaps opened since startup. */
     uint64_t corrupt;    /* Number of times that damaged files were set aside since startup. */
-    /* Iterations of the writer's loop. There are at least ten per second, unless its disk is stalled or it is closing a
-     * segment. */
+    /* Iterations of the writer's loop. There are at least ten iterations per second, unless the disk is stalled or the
+     * writer is closing a segment. */
     uint64_t turns;
     uint64_t queued_bytes; /* Bytes that wait to be written. */
     bool full;             /* The disk is full, so only commands that revoke or deny access should run. */
 };
 void audit_get_status(const struct audit *audit, struct audit_status *status);
-/* Returns how full the queue is, in percent, so that the producer of events can slow down before it is full on all
- * nodes. Returns 0 while the database cannot be written at all, because slowing down would not help. */
+/* Returns how full the queue is, in percent, so that the producer of events can slow down before the queue overflows on
+ * all nodes. Returns 0 while the database cannot be written at all, because slowing down would not help. */
 uint32_t audit_pressure(const struct audit *audit);
 /* Reports that the writer is stalled. audit_pressure() then returns 0 until the writer resumes. */
 void audit_set_stalled(struct audit *audit);
@@ -112,11 +115,12 @@ struct blob *audit_head(struct audit *audit);
 uint64_t audit_head_revision(const struct audit *audit);
 
 enum audit_op {
-    AUDIT_QUERY,    /* `filter`, `cursor`, `page`, `descending` -> records, `more`, and the `cursor` of the rest */
-    AUDIT_TAIL,     /* `filter`, `cursor` .. `last` -> records and heads. Waits for new ones, and advances `cursor`. */
-    AUDIT_EVIDENCE, /* `filter.grant`, `cursor` (0 at first) -> records and `more`. The last piece ends with a head. */
-    AUDIT_HEAD,     /* -> a newly signed head, and the known keys of all nodes */
-    AUDIT_CHECK     /* `claim`, `seen`, `upto` -> `verdict` */
+    AUDIT_QUERY, /* `filter`, `cursor`, `page`, `descending` -> records, `more`, and the `cursor` of the rest */
+    AUDIT_TAIL,  /* `filter`, `cursor` .. `last` -> records and heads. Waits for new ones, and advances `cursor`. */
+    /* `filter.grant`, `cursor` (0 at first) -> records and `more`. The last response ends with a signed head. */
+    AUDIT_EVIDENCE,
+    AUDIT_HEAD, /* -> a newly signed head, and the known keys of all nodes */
+    AUDIT_CHECK /* `claim`, `seen`, `upto` -> `verdict` */
 };
 
 /* A record must match every field that is set. The slices point into the caller's memory, which must live as long as
@@ -140,13 +144,14 @@ struct audit_claim {
 };
 enum audit_verdict {
     AUDIT_AGREES = 1,
-    AUDIT_UNKNOWN, /* It is from an older epoch, is not in this database, or has an unknown key. */
-    AUDIT_FORGED,  /* The signature does not match its key, so it proves nothing about this cluster. */
-    AUDIT_ROLLBACK /* The cluster signed or sent it, and has since lost or changed it. Logged and counted. */
+    AUDIT_UNKNOWN, /* The head is from an older epoch, is not in this database, or has an unknown key. */
+    AUDIT_FORGED,  /* The head's signature does not match its key, so the head proves nothing about this cluster. */
+    /* The cluster signed or sent this position, and has since lost or changed it. This is logged and counted. */
+    AUDIT_ROLLBACK
 };
 
-/* A request to the audit, with its response. The caller owns the struct before audit_submit, and again from `mail.run`
- * on. */
+/* A request to the audit, with its response. The caller owns the struct before audit_submit, and again once `mail.run`
+ * is called. */
 struct audit_job {
     struct mail mail; /* The caller sets `run`, which is called on the loop of `reply_to`. */
     struct mailbox *reply_to;
@@ -160,7 +165,8 @@ struct audit_job {
     uint32_t page;      /* Maximum number of records. */
     bool descending;
     bool in_force; /* QUERY: also return the ACTIVATED event of each grant that was active at filter.from_ms. */
-    /* QUERY, EVIDENCE: a caller that may read only the records of its own grants. Empty means no restriction. */
+    /* QUERY, EVIDENCE: the caller's principal, if the caller may read only the records of its own grants. Empty means
+     * no restriction. */
     struct slice viewer;
     uint64_t up_to;             /* The job waits until the database has reached this revision. */
     int64_t deadline_us;        /* Boot time after which the job fails with UNAVAILABLE. */
@@ -175,11 +181,11 @@ struct audit_job {
     struct buf response;
     enum audit_verdict verdict;
     /* TAIL: everything up to this revision was sent or, with OUT_OF_RANGE, is no longer retained. HEAD, EVIDENCE: the
-     * head's revision. */
+     * revision of the signed head in the response. */
     uint64_t revision;
     bool more; /* QUERY, EVIDENCE: more records follow, starting at `cursor`. */
     /* Private. */
-    uint64_t *found; /* EVIDENCE: the revisions found. */
+    uint64_t *found; /* EVIDENCE: the revisions of the records that belong to the grant. */
     uint32_t n_found;
     _Atomic(bool) abandoned;
     struct audit_job *next;

@@ -1,5 +1,5 @@
-/* The reader's remaining jobs: serving ranges to other nodes, signing heads on demand, and checking heads that were
- * stored elsewhere. */
+/* The reader thread's jobs other than queries: sending ranges of records to other nodes, signing heads on demand, and
+ * checking signed heads that were stored outside the cluster. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdlib.h>
@@ -23,11 +23,11 @@ struct piece {
     uint32_t n, capacity;
     size_t bytes;
     uint64_t first;         /* Revision of the last element of `records`. */
-    struct chain_head head; /* The hash before `first`. */
+    struct chain_head head; /* The hash of the record before `first`. */
 };
 
-/* Finds a record's hash. That of a gap's last record is also known, so nodes with adjacent gaps can complete each
- * other. */
+/* Finds a record's hash. The hash of a gap's last record is known although the record is missing, so two nodes with
+ * adjacent gaps can fill each other's gaps. */
 static lapse_result find_hash(struct audit_db *db, const struct audit_gaps *tracker, uint64_t revision,
                               struct chain_head *head, struct lapse_error *error)
 {
@@ -39,7 +39,8 @@ static lapse_result find_hash(struct audit_db *db, const struct audit_gaps *trac
     return audit_db_hash(db, revision, head, error);
 }
 
-/* Reads the part of the range that is in the segment of its last record. Returns false if none of it is available. */
+/* Reads the requested records that are in the same segment as the last record of the range. Returns false if none is
+ * available. */
 static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker,
                        const struct audit_frame_range *requested_range, struct piece *piece)
 {
@@ -62,7 +63,7 @@ static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker,
         piece->records[piece->n].epoch = record.epoch;
         piece->records[piece->n++].event = blob_new(record.event);
         piece->first = record.revision;
-        /* Allow for two tags, their lengths and an epoch. */
+        /* Add 32 bytes for the record's encoding in the frame: two field tags, their lengths and an epoch. */
         piece->bytes += record.event.len + 32;
         expected--;
     }
@@ -196,8 +197,8 @@ static lapse_result is_known_key(struct audit *audit, struct audit_db *db, const
     return result;
 }
 
-/* A head of an older epoch proves nothing here. A head of this epoch must be in this node's history, which reaches up
- * to `upto`. */
+/* Compares a claimed position with this node's history. A position of an older epoch cannot be judged. A position of
+ * this epoch must be in the history, which reaches up to the job's `upto`. */
 static lapse_result judge_position(struct audit_db *db, const struct audit_gaps *tracker,
                                    const struct audit_position *claim, struct audit_job *job)
 {
@@ -216,14 +217,15 @@ static lapse_result judge_position(struct audit_db *db, const struct audit_gaps 
     return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
 }
 
-/* Checks a stored head and its signer. */
+/* Checks a signed head that a point has stored, and the key that signed it. */
 static lapse_result check_claim(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                 struct audit_job *job)
 {
     struct audit_position claimed = {.epoch = job->claim.epoch, .revision = job->claim.revision};
     bool known = false;
     memcpy(claimed.head.hash, job->claim.hash, sizeof claimed.head.hash);
-    /* Cache the result, because the points of a failed node reconnect by the thousands with the same few heads. */
+    /* Cache the result of the signature check, because the points of a failed node reconnect by the thousands with the
+     * same few heads. */
     struct audit_claim *verified = &audit->verified[job->claim.signature[0] % ARRAY_LEN(audit->verified)];
     if (memcmp(verified, &job->claim, sizeof *verified) != 0 &&
         !audit_claim_is_signed(&job->claim, slice_str(audit->cluster))) {

@@ -18,8 +18,8 @@
 #include "proto/grant/grant.h"
 #include "store/store.h"
 
-/* Maximum time from a grant's request to its last record. It covers approval, a delayed start, the duration and the
- * review. */
+/* Maximum time from a grant's request to its last record. It is the sum of four periods: the approval, a delayed start,
+ * the grant's duration and the review. */
 #define TIMELINE_MS (4 * LIMIT_DURATION_MS_MAX)
 
 struct finding {
@@ -103,8 +103,8 @@ static lapse_result note_row(struct finding *finding, struct sqlite3_stmt *row, 
     return add_revision(finding, sqlite_column_number(row, 0));
 }
 
-/* Adds the records linked to `id`. That is a barrier or a bulk revocation, whose records follow it, or an
- * audit_extension_link(). */
+/* Adds the records that are linked to `id`, starting at revision `first`. `id` identifies a barrier or a bulk
+ * revocation, or is an audit_extension_link(). */
 static lapse_result note_links(struct finding *finding, uint64_t id, uint64_t first)
 {
     const struct search search = {.sql = "SELECT revision FROM links WHERE id = ?1", .number = id, .each = note_row};
@@ -146,9 +146,11 @@ static lapse_result find_end(struct finding *finding, const uint8_t grant[16], s
 /* --- Bulk revocations --------------------------------------------------------------------------------------------- */
 
 struct bulk {
-    const struct audit_end *end;          /* The grant's end, which gives the actor and the reason. */
-    uint64_t ids[LIMIT_BULK_REVOCATIONS]; /* The latest matches. No more than this many run at once. */
-    uint32_t n;                           /* Total number of matches. */
+    /* The event that ended the grant. A matching bulk revocation has the same actor and reason. */
+    const struct audit_end *end;
+    /* The latest matching bulk revocations. The array holds as many as can run at once. */
+    uint64_t ids[LIMIT_BULK_REVOCATIONS];
+    uint32_t n; /* Total number of matches. */
 };
 
 static lapse_result take_bulk(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
@@ -205,8 +207,8 @@ static lapse_result note_bulk_revocations(struct finding *finding, const struct 
     return result;
 }
 
-/* Adds the records that belong to an end. Sets `*follows_parent` if the end of `parent` caused it and must be added
- * too. */
+/* Adds the records that belong to the end of a grant: its barrier, and any bulk revocation that caused it. Sets
+ * `*follows_parent` if the end of the grant `parent` caused it, in which case the caller must add that end too. */
 static lapse_result note_ending(struct finding *finding, const struct ending *ending, uint8_t parent[16],
                                 bool *follows_parent)
 {
@@ -225,7 +227,7 @@ static lapse_result note_ending(struct finding *finding, const struct ending *en
     return lapse_is_ok(result) && barrier != 0 ? note_links(finding, barrier, barrier) : result;
 }
 
-/* Adds a grant's end and its cause. `own` means that the end's own record was already added. */
+/* Adds a grant's end and its cause. `own` means that the record of the end itself was already added. */
 static lapse_result note_end(struct finding *finding, const uint8_t grant[16], bool own, uint8_t parent[16],
                              bool *follows_parent)
 {
@@ -274,7 +276,8 @@ static lapse_result no_record(struct audit_job *job)
                       job->viewer.len > 0 ? ", or you do not have permission to read it" : "");
 }
 
-/* Refuses evidence whose start is no longer retained. An archive has the complete timeline. */
+/* Fails if the grant's first record (its request) is no longer retained. The complete evidence then exists only in an
+ * archive. */
 static lapse_result check_begins(struct finding *finding)
 {
     bool begins = false;
@@ -307,7 +310,8 @@ struct task_grants {
     uint32_t n, capacity;
 };
 
-/* Collects a grant of the task. Two tasks may have the same link, and a viewer gets only its own grants. */
+/* Collects a grant of the task. The row is checked, because two tasks may have the same link value, and because a
+ * restricted caller (`viewer`) may see only its own grants. */
 static lapse_result take_task_grant(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
 {
     struct task_grants *grants = arg;
@@ -322,7 +326,8 @@ static lapse_result take_task_grant(struct finding *finding, struct sqlite3_stmt
         return lapse_ok();
     ARRAY_GROW(grants->ids, grants->n, grants->capacity);
     memcpy(&grants->ids[grants->n++], id.data, sizeof task);
-    *enough = grants->n == LIMIT_AUDIT_EVIDENCE; /* add_revision() then reports the limit. */
+    /* Stop at the limit. add_revision() then fails with an error that names the limit. */
+    *enough = grants->n == LIMIT_AUDIT_EVIDENCE;
     return lapse_ok();
 }
 
@@ -356,7 +361,7 @@ static lapse_result find_all(struct finding *finding)
         result = audit_owns_grant(finding->db, finding->tracker, finding->job, &owns);
     if (lapse_is_ok(result) && !owns)
         return no_record(finding->job);
-    if (lapse_is_ok(result)) /* The grant that extends it. */
+    if (lapse_is_ok(result)) /* Add the activation of the grant that extends this grant. */
         result = note_links(finding, audit_extension_link(finding->job->filter.grant), finding->first);
     if (lapse_is_ok(result))
         result = note_ends(finding, finding->job->filter.grant);
@@ -389,8 +394,9 @@ static lapse_result put_one(struct audit_db *db, struct audit_job *job, uint64_t
     return sqlite_end(&segment->file, row, result, &job->error);
 }
 
-/* Appends a record between the head before it and its own head, which together prove it. A viewer reads only its own
- * records, and so cannot follow the chain from one record to the next. */
+/* Appends a record between two signed heads, of the previous revision and of its own, which together prove the record.
+ * A restricted caller (`viewer`) reads only its own records, and so cannot follow the hash chain from one record to the
+ * next. */
 static lapse_result put_proven(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                struct audit_job *job, uint64_t revision)
 {
@@ -432,8 +438,8 @@ static lapse_result find_times(struct finding *finding, struct grant_id id)
     return result;
 }
 
-/* Finds the revisions to search, from the request time in the grant's id. If the grant has no record there, the id was
- * created with a wrong clock, and all records are searched. */
+/* Finds the revisions to search, from the request time in the grant's id. If the grant has no record in that range, the
+ * id was created with a wrong clock, and all records are searched. */
 static lapse_result find_span(struct finding *finding)
 {
     struct grant_id id;

@@ -5,9 +5,10 @@
  *     hashing them forward from there must give the known hash
  *     --> they are added, the gap shrinks, and the hash before them becomes the known one
  *
- * Each piece is thus verified at once, against a hash that derives from the log, so records cannot be forged. A piece
- * that fails verification is discarded, the peer is logged, and the next peer is tried. When a gap is closed, the
- * record before it must have the hash that the piece started with. Otherwise the earlier records are damaged. */
+ * Each response is thus verified at once, against a hash that derives from the Raft log, so records cannot be forged. A
+ * response that fails verification is discarded, the peer is logged, and the next peer is tried. When a gap is closed,
+ * the record before it must have the hash that the last response started with. Otherwise the earlier records are
+ * damaged. */
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
 
@@ -108,8 +109,8 @@ static lapse_result add_all(struct audit_db *db, const struct audit_frame_record
     return result;
 }
 
-/* Verifies the records before a gap that is now closed. They must lead to the hash that the piece started with. If they
- * are also missing, they are fetched against that hash. */
+/* Verifies the records before a gap that was just filled. They must lead to the hash that the fetched records started
+ * with. If the earlier records are also missing, they are fetched and verified against that hash. */
 static lapse_result check_joint(struct audit_db *db, struct audit_gaps *tracker, uint32_t at,
                                 const struct audit_frame_records *frame, struct lapse_error *error)
 {
@@ -161,14 +162,16 @@ static void take_piece(struct audit *audit, const struct audit_frame_records *fr
     writer->tracker = tracker;
     writer->segments.first = 0; /* An older segment may now be ready to close. */
     if (tracker.newest < writer->core_position.revision && tracker.n_gaps < LIMIT_AUDIT_GAPS)
-        audit_requeue_position(audit); /* Later records were not tracked, because there were too many gaps. */
+        /* Records after this gap may be missing without being listed as a gap, because the number of gaps was at its
+         * limit. */
+        audit_requeue_position(audit);
     audit_publish(audit);
     if (tracker.n_gaps == 0)
         log_info("the audit database is complete", LOG_U64("revision", tracker.newest));
 }
 
-/* Handles a gap whose records no node retains, so that this node's records start where the others' do. Its older
- * records are set aside rather than removed, because the other nodes may be lying. */
+/* Handles a gap whose records no node retains, so that this node's records start where the others' do. This node's
+ * records before the gap are set aside rather than removed, because the other nodes may be lying. */
 static lapse_result forget_gap(struct audit *audit, const struct audit_gap *gap, struct lapse_error *error)
 {
     struct audit_writer *writer = &audit->writer;
@@ -202,7 +205,7 @@ void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_f
     if (fetch->sequence == 0 || frame->sequence != fetch->sequence || from != fetch->peer || writer->db == NULL ||
         writer->tracker.n_gaps == 0)
         return;
-    /* Meanwhile the log may have closed the gap, or a newer one may have opened. */
+    /* Since the request was sent, a replay of the Raft log may have filled the gap, or a newer gap may have opened. */
     const struct audit_gap *gap = &writer->tracker.gaps[newest_gap(&writer->tracker)];
     bool is_forgotten = frame->first == 0 && frame->oldest > gap->last;
     fetch->n_forgotten = is_forgotten ? fetch->n_forgotten + 1 : 0;

@@ -37,7 +37,7 @@ lapse_result audit_frame_add(uint64_t epoch, struct slice event, struct buf *out
 /* Decodes a frame. Read its records with audit_frame_record_next. */
 lapse_result audit_frame_decode(struct slice bytes, struct audit_frame *frame,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns the chain's head before the first of the records. */
+/* Returns the head of the hash chain before the frame's first record. */
 struct chain_head audit_frame_head(const struct audit_frame_records *records);
 
 #endif

@@ -1,6 +1,7 @@
 /* Tracks the newest record and the missing ones. Every revision from `oldest` to `newest` is either in the database or
- * in a gap. Each gap has the hash of its last record, with which it is filled backwards. A new gap is written at once,
- * but a gap is shortened only after its records were committed (audit_commit). */
+ * in a gap. Each gap has the hash of its last record, against which fetched records are verified, from the end of the
+ * gap backwards. A new gap is written at once, but a gap is shortened only after its records were committed
+ * (audit_commit). */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -31,7 +32,7 @@ lapse_result audit_gaps_load(struct audit_db *db, struct audit_gaps *tracker, st
     } else if (newest > 0) {
         read.newest = newest;
         result = audit_db_hash(db, newest, &read.head, error);
-        if (result.code == LAPSE_NOT_FOUND) /* The disk had reported it as synced. */
+        if (result.code == LAPSE_NOT_FOUND) /* The record is lost, although the disk had reported it as synced. */
             result = audit_db_record_damage(
                 db, newest, true, lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " is missing", newest));
     }
@@ -82,15 +83,19 @@ static lapse_result report_contradiction(struct audit_db *db, uint64_t revision,
 static lapse_result add_record(struct audit_db *db, const struct audit_item *item, struct lapse_error *error)
 {
     struct audit_fields fields;
-    const struct audit_record record = {
-        .epoch = item->log_position.epoch, .revision = item->log_position.revision, .event = item->event, .head = item->log_position.head};
+    const struct audit_record record = {.epoch = item->log_position.epoch,
+                                        .revision = item->log_position.revision,
+                                        .event = item->event,
+                                        .head = item->log_position.head};
     lapse_result result = audit_fields_read(record.event, &fields, error);
-    CHECK(lapse_is_ok(result) && fields.revision == record.revision); /* This node's store produced the event. */
+    /* Decoding cannot fail, because this node's store produced the event. */
+    CHECK(lapse_is_ok(result) && fields.revision == record.revision);
     return audit_db_add(db, &record, &fields, error);
 }
 
 /* Opens a gap from after the newest record up to `revision`, or extends one that ends at the newest record. If there
- * are already too many gaps, nothing is recorded, and the caller's record becomes part of a later gap. */
+ * are already too many gaps, nothing is recorded, and the record that the caller wanted to add becomes part of a later
+ * gap. */
 static lapse_result open_gap(struct audit_gaps *tracker, struct audit_db *db, uint64_t revision,
                              const struct chain_head *head, struct lapse_error *error)
 {
@@ -113,7 +118,8 @@ static lapse_result open_gap(struct audit_gaps *tracker, struct audit_db *db, ui
     return lapse_ok();
 }
 
-/* Compares the core's hash of a revision with that of the stored record, or of the end of a gap. */
+/* Compares the hash that the core reports for a revision with the hash in the database. That is the hash of the stored
+ * record, or the hash kept for the last record of a gap. */
 static lapse_result compare_hash(const struct audit_gaps *tracker, struct audit_db *db, uint64_t revision,
                                  const struct chain_head *head, struct lapse_error *error)
 {
@@ -189,7 +195,8 @@ lapse_result audit_gaps_take(struct audit_gaps *tracker, struct audit_db *db, co
     if (!lapse_is_ok(result))
         return result;
     if (!is_event)
-        return revision <= tracker->newest ? compare_hash(tracker, db, revision, &item->log_position.head, error) : lapse_ok();
+        return revision <= tracker->newest ? compare_hash(tracker, db, revision, &item->log_position.head, error)
+                                           : lapse_ok();
     if (revision == tracker->newest + 1)
         return take_next(tracker, db, item, error);
     if (revision > tracker->newest)

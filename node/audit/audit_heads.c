@@ -2,7 +2,8 @@
  * enforcement points, and sent to the other nodes.
  *
  * The heads of other nodes are compared with this node's, which reveals two nodes with different records at one
- * revision. Their keys are kept even after they have left, to verify heads of theirs that are presented later. */
+ * revision. A node's public key is kept even after the node has left the cluster, to verify its signed heads when they
+ * are presented later. */
 #include "node/audit/audit_internal.h"
 
 #include "base/check.h"
@@ -26,8 +27,8 @@ static void publish_head(struct audit *audit, uint64_t revision, struct slice by
     atomic_store_explicit(&audit->head_revision, revision, memory_order_release);
 }
 
-/* Only gap-free records that the log has confirmed are signed. Records left by an earlier process are not, until
- * then. */
+/* Finds the revision to sign: the last one before any gap. Records that an earlier process wrote are not signed until
+ * the replay of the Raft log has confirmed them. */
 static lapse_result find_signing_position(struct audit_writer *writer, struct chain_statement *statement,
                                           struct lapse_error *error)
 {
@@ -62,7 +63,8 @@ static void send_newest(struct audit *audit)
 {
     struct blob *head = audit_head(audit);
     if (head != NULL) {
-        const struct audit_frame announcement = {.kind = AUDIT_HEAD_ANNOUNCEMENT, .head_announcement.signed_head = blob_slice(head)};
+        const struct audit_frame announcement = {.kind = AUDIT_HEAD_ANNOUNCEMENT,
+                                                 .head_announcement.signed_head = blob_slice(head)};
         struct buf frame;
         buf_init(&frame, AUDIT_FRAME_MAX);
         CHECK(lapse_is_ok(audit_frame_encode(&announcement, &frame)));

@@ -1,6 +1,6 @@
 /* Finds the grants that were active at a given time: those that were activated before it, and whose end had not been
- * recorded by then. An end may be many segments after the activation, so ends are looked up for a whole page of grants
- * at once. */
+ * recorded by then. The record of a grant's end may be many segments after its activation, so the ends are looked up
+ * for a whole page of grants at once. */
 #ifndef LAPSE_NODE_AUDIT_AUDIT_IN_FORCE_H
 #define LAPSE_NODE_AUDIT_AUDIT_IN_FORCE_H
 
@@ -11,7 +11,8 @@
 struct audit_in_force {
     int64_t at_ms;
     struct audit_candidate {
-        struct audit_record record; /* Its event points into the copy below. */
+        /* The grant's ACTIVATED record. `record.event` points into the copy of the event in this struct. */
+        struct audit_record record;
         struct blob *event;
         uint8_t grant[16];
         bool has_ended;

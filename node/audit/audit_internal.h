@@ -23,7 +23,8 @@
 #include "node/audit/audit_sign.h"
 #include "node/audit/limits.h"
 
-/* One item from the core: an event or, without bytes, the chain's current position. */
+/* One item that the core queues for the writer: an event or, if `event` is empty, only the hash chain's current
+ * position. */
 struct audit_item {
     STAILQ_ENTRY(audit_item) entry;
     struct audit_position log_position;
@@ -47,7 +48,7 @@ struct audit_inbox {
 
 /* Tracks the stored records. Every revision from `oldest` to `newest` is either in the database or in a gap. */
 struct audit_gaps {
-    uint64_t oldest; /* Earlier records are no longer retained. */
+    uint64_t oldest; /* Revision of the oldest retained record. */
     uint64_t newest;
     struct chain_head head; /* Hash of `newest`. */
     struct audit_gap gaps[LIMIT_AUDIT_GAPS];
@@ -72,9 +73,12 @@ void audit_gaps_shrink(struct audit_gaps *tracker, uint32_t i, uint64_t last, co
 bool audit_gaps_equal(const struct audit_gaps *a, const struct audit_gaps *b);
 
 struct audit_verify {
-    uint64_t next, end; /* The records that remain to be verified. Complete when next > end. */
-    uint64_t suspect;   /* The segment whose indexes are also checked, or 0. */
-    bool anchored;      /* `head` is the hash of next - 1. Otherwise the next record's own hash is trusted. */
+    /* The range of revisions that remain to be verified. The verification is complete when next > end. */
+    uint64_t next, end;
+    /* The segment in which a reader found damage, or 0. Its indexes are checked in addition to its records. */
+    uint64_t suspect;
+    /* True if `head` is the hash of record next - 1. If false, the stored hash of record `next` is trusted. */
+    bool anchored;
     struct chain_head head;
 };
 
@@ -82,15 +86,16 @@ struct audit_fetch {
     uint64_t sequence; /* Identifies the pending request. 0 if there is none. */
     uint64_t peer;
     uint64_t first, last;
-    int64_t until_us;     /* Timeout of the pending request, or end of the pause before the next one. */
-    uint32_t turn;        /* Selects the next peer, round-robin. */
-    uint32_t failures;    /* Consecutive failures. */
-    uint32_t n_forgotten; /* Number of consecutive peers that no longer retain these records. */
+    int64_t until_us;  /* Timeout of the pending request, or end of the pause before the next one. */
+    uint32_t turn;     /* Selects the next peer, round-robin. */
+    uint32_t failures; /* Consecutive failures. */
+    /* Number of consecutive peers that have responded that they no longer retain the requested records. */
+    uint32_t n_forgotten;
 };
 
 struct audit_segments {
     uint64_t first;     /* First revision of the oldest open segment, or 0 if it must be looked up. */
-    bool has_more_work; /* More work may be pending immediately. */
+    bool has_more_work; /* The last step left work, so the writer must not sleep before the next step. */
     int64_t keep_us;    /* When to check for expired segments next. */
     int64_t close_us;   /* Earliest retry of closing a file that another program has open. */
 };
@@ -111,15 +116,16 @@ struct audit_heads {
 struct audit_writer {
     struct audit_db *db; /* NULL until it could be opened. */
     struct audit_gaps tracker;
-    struct audit_position core_position; /* The core's position, as of the last item written. */
-    struct audit_items batch;            /* Items taken from the queue but not written yet. */
+    /* The position in the hash chain of the last item from the core that was written. */
+    struct audit_position core_position;
+    struct audit_items batch; /* Items taken from the queue but not written yet. */
     struct audit_verify verify;
     struct audit_fetch fetch;
     struct audit_heads heads;
     struct audit_segments segments;
     struct audit_pace pace;
     int64_t retry_us;  /* Earliest retry after a disk failure. */
-    int64_t gather_us; /* Records are batched until this time. */
+    int64_t gather_us; /* The writer collects records for one transaction until this time. */
     int64_t space_us;  /* When to check free space next. */
     bool reserve_there;
     bool is_failure_logged; /* The current disk failure has been logged. */
@@ -130,12 +136,12 @@ struct audit_writer {
 /* The condition for which a sleeping writer waits. */
 enum audit_sleep {
     AUDIT_AWAKE = 0,
-    AUDIT_IDLE,     /* Any work. */
-    AUDIT_GATHERING /* Enough records, or a job that needs them. */
+    AUDIT_IDLE,     /* The writer waits for any work. */
+    AUDIT_GATHERING /* The writer waits for a full batch of records, or for a job that needs the queued records. */
 };
 /* A transaction writes a whole page for each index, which costs as much as hundreds of records. Records that arrive
- * right after a transaction are therefore batched for this long, unless there are enough of them or they are
- * awaited. */
+ * right after a transaction are therefore batched for AUDIT_GATHER_US, unless they reach AUDIT_GATHER_BYTES or a job or
+ * the Raft log waits for them. */
 #define AUDIT_GATHER_US (20ll * 1000)
 #define AUDIT_GATHER_BYTES (512u * 1024)
 
@@ -160,19 +166,20 @@ struct audit {
     struct audit_position last; /* The last position that the core reported. */
     bool dropped;               /* Events were dropped since the last queued item. */
 
-    /* Private to the reader: a cache of heads with valid signatures. An empty entry never matches, because no checked
-     * head is all zeros. */
+    /* Private to the reader: a cache of heads with valid signatures. An unused cache entry is all zeros, and so matches
+     * no head that is checked. */
     struct audit_claim verified[64];
 
-    pthread_mutex_t lock; /* Protects the following members. */
-    pthread_cond_t work;  /* Wakes the writer. */
+    pthread_mutex_t lock;       /* Protects the following members. */
+    pthread_cond_t work;        /* Wakes the writer. */
     pthread_cond_t reader_work; /* Wakes the reader. */
     struct audit_items queue;
     struct audit_items written; /* Items returned to the core for reuse. */
     struct audit_inbox for_writer, for_reader;
     struct audit_job *jobs, **jobs_last;
     uint32_t n_jobs;
-    /* The committed records that the core has reported in this process. Its `head` is not that of `newest`. */
+    /* The reader's copy of the gap tracker. It covers only committed records that the core has reported since this
+     * process started. Its `head` need not be the hash of its `newest`. */
     struct audit_gaps published;
     struct blob *head;
     uint64_t peers[LIMIT_PEERS];
@@ -180,7 +187,8 @@ struct audit {
     enum audit_sleep writer_sleeps;
     bool closing;
 
-    /* Protects `reading`. The reader holds it while it works, and the writer while it moves or closes a file. */
+    /* Protects `reading`. The reader holds this lock while it runs a job, and the writer holds it while it renames or
+     * closes a file. */
     pthread_mutex_t file;
     struct audit_db *reading;
     _Atomic(bool) reader_stops; /* The writer is waiting for `file`. */
@@ -211,17 +219,18 @@ void *audit_write_main(void *arg);
 void *audit_read_main(void *arg);
 
 /* Rolls back a failed transaction, on the writer thread. Damaged data is set aside and fetched again. On a full disk,
- * the reserve is released. Any other failure is retried after a delay. */
+ * the file audit.reserve is deleted to free space. Any other failure is retried after a delay. */
 void audit_write_failed(struct audit *audit, const struct lapse_error *why);
-/* Puts the core's position at the front of the batch, so that earlier records that are not in the database become a
- * gap. */
+/* Puts the last chain position that the core reported at the front of the batch, so that the records up to that
+ * position become a gap if they are not in the database. */
 void audit_requeue_position(struct audit *audit);
-/* Publishes the gap tracker after a change of it was committed. */
+/* Copies the gap tracker for the reader thread. Call it after a change of the tracker was committed. */
 void audit_publish(struct audit *audit);
 /* Commits the added records, and then the gaps in `tracker`. */
 lapse_result audit_commit(struct audit *audit, const struct audit_gaps *tracker, bool durable,
                           struct lapse_error *error) LAPSE_MUST_USE;
-/* Between these two calls, the reader has no file open. The first returns false if the reader is busy. */
+/* Between audit_stop_reader and audit_resume_reader, the reader has no file open. audit_stop_reader returns false if
+ * the reader is busy. */
 bool audit_stop_reader(struct audit *audit);
 void audit_resume_reader(struct audit *audit);
 void audit_segments_step(struct audit *audit, int64_t now_us);
@@ -232,7 +241,7 @@ void audit_verify_begin(struct audit_verify *verify, const struct audit_gaps *tr
 bool audit_verify_is_over(const struct audit_verify *verify);
 /* Verifies the segment of `revision` again, even if it was already verified and closed. */
 lapse_result audit_verify_again(struct audit *audit, uint64_t revision, struct lapse_error *error) LAPSE_MUST_USE;
-/* Verifies the next slice. DATA_LOSS names the first bad record. */
+/* Verifies the next batch of records. Returns DATA_LOSS with a message that names the first bad record. */
 lapse_result audit_verify_step(struct audit *audit, struct lapse_error *error) LAPSE_MUST_USE;
 void audit_fetch_step(struct audit *audit, int64_t now_us);
 void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_frame_records *frame, int64_t now_us);
@@ -241,7 +250,8 @@ void audit_heads_receive(struct audit *audit, uint64_t from, struct slice head);
 
 /* Maximum size of a signed head, which is 300 bytes plus the cluster's name. */
 #define AUDIT_HEAD_BYTES_MAX 1024u
-/* A piece of a stream ends once it exceeds this size, which bounds the memory that a slow reader can hold. */
+/* A chunk of a streamed response ends once it exceeds this size, which bounds the memory that a slow client can
+ * hold. */
 #define AUDIT_PIECE_BYTES (64u * 1024)
 /* The following functions run on the reader thread. `tracker` is the state that was published when the job started. */
 void audit_serve_range(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker, uint64_t from,

@@ -1,8 +1,8 @@
 /* Query and Tail return the matching records in revision order.
  *
- * A search proceeds in slices, each within one segment, until the page is full or half a second has passed. The
- * response has the records found by then, and a cursor for the rest. Cluster time never runs backwards, so a time maps
- * to a position among the revisions. */
+ * A search proceeds in slices (ranges of revisions), each within one segment, until the page is full or half a second
+ * has passed. The response has the records found so far, and a cursor for the rest. Cluster time never runs backwards,
+ * so the records are also sorted by time, and a time range maps to a range of revisions. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -78,7 +78,7 @@ static void write_sql(const struct audit_job *job, struct event_types types, cha
     if (filter->subject.len > 0)
         strcat(sql, " AND subject = ?4");
     if (filter->resource.len > 0 && filter->covering)
-        strcat(sql, " AND resource IS NOT NULL"); /* is_wanted() checks the rest. */
+        strcat(sql, " AND resource IS NOT NULL"); /* is_wanted() compares the resource itself. */
     else if (is_subtree(filter->resource))
         strcat(sql, " AND +resource >= ?5 AND +resource < ?6");
     else if (filter->resource.len > 0)
@@ -109,7 +109,8 @@ static void bind_filter(sqlite3_stmt *statement, const struct audit_job *job)
     if (filter->covering)
         return;
     if (is_subtree(resource)) {
-        resource.len--; /* The range is "db/prod/" to "db/prod0", as "0" follows "/". */
+        /* For the subtree "db/prod/*", search from "db/prod/" to "db/prod0", because "0" follows "/" in ASCII. */
+        resource.len--;
         CHECK(slice_to_cstr(resource, after, sizeof after));
         after[resource.len - 1]++;
         bind_text(statement, 6, slice_str(after));
@@ -183,12 +184,15 @@ static lapse_result find_range(struct audit_db *db, const struct audit_filter *f
 
 struct page {
     struct audit_job *job;
-    uint64_t begin; /* First revision of the period. Before it, only grants that were active then are returned. */
+    /* First revision of the requested time range. Of the earlier records, only the activations of grants that were
+     * still active at this revision are returned. */
+    uint64_t begin;
     lapse_result (*put)(const struct audit_record *record, struct buf *out);
     uint32_t n;
     uint64_t at; /* The last revision examined. */
     bool full;
-    struct audit_in_force *in_force; /* Activations before `begin` whose ends are not looked up yet. */
+    /* Grants activated before `begin`, for which it is not known yet whether they had ended by `begin`. */
+    struct audit_in_force *in_force;
 };
 
 /* Applies the conditions that the SQL statement cannot express. */
@@ -265,7 +269,7 @@ static struct range next_slice(const struct audit_db *db, const struct range *re
     return slice;
 }
 
-/* Appends the candidates that had not ended when the period started. */
+/* Appends the activations in `page->in_force` whose grants had not ended when the requested time range started. */
 static lapse_result put_in_force(struct audit_db *db, struct page *page)
 {
     struct audit_in_force *in_force = page->in_force;
@@ -295,7 +299,8 @@ static lapse_result take_slice(struct audit_db *db, struct page *page, const str
     return result;
 }
 
-/* Fills the page from `rest`, which must be on one side of the period's start. Updates `rest` to the remainder. */
+/* Fills the page from the revisions in `rest`, which must be all before `page->begin` or all at or after it. Updates
+ * `rest` to the revisions that were not searched. */
 static lapse_result fill_page(struct audit_db *db, struct page *page, struct range *rest)
 {
     struct audit_job *job = page->job;
@@ -322,7 +327,8 @@ static lapse_result refuse_gap(const struct audit_gaps *tracker, const struct ra
                       tracker->gaps[tracker->n_gaps - 1].last);
 }
 
-/* Records that exist only in an archive cause an error, like gaps, and are never omitted silently. */
+/* A request for records that are no longer retained fails, as a request for records in a gap does. Records are never
+ * omitted silently. */
 lapse_result audit_fail_not_retained(const struct audit_gaps *tracker, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_OUT_OF_RANGE,
@@ -331,7 +337,7 @@ lapse_result audit_fail_not_retained(const struct audit_gaps *tracker, struct la
                       tracker->oldest);
 }
 
-/* Returns whether the filter's period starts before the retained records. */
+/* Returns whether the filter's time range starts before the retained records. */
 static bool is_forgotten(const struct audit_gaps *tracker, const struct audit_filter *filter, uint64_t first)
 {
     return tracker->oldest > 1 && filter->from_ms > 0 && first == tracker->oldest;
@@ -375,7 +381,7 @@ lapse_result audit_put_head(struct slice signed_head, struct buf *out)
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
-/* Returns the next part of `rest` that is entirely on one side of `begin`. */
+/* Returns the next part of `rest` whose revisions are all before `begin`, or all at or after it. */
 static struct range next_side(const struct range *rest, uint64_t begin, bool descending)
 {
     struct range side = *rest;
@@ -437,7 +443,7 @@ lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *track
         rest.last = job->cursor;
     else if (job->cursor != 0 && !job->descending && job->cursor > rest.first)
         rest.first = job->cursor;
-    /* The ends of grants are looked up as far as the start of the period. */
+    /* To find the grants that were active when the time range started, all records up to that start are needed. */
     const struct range needed = {rest.first, rest.last < page.begin ? page.begin - 1 : rest.last};
     if (rest.first <= rest.last)
         result = refuse_gap(tracker, &needed, &job->error);
@@ -486,7 +492,9 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
     if (!lapse_is_ok(result))
         return result;
     if (tracker->oldest > 1 && job->last + 1 == tracker->oldest && job->cursor == job->last) {
-        job->revision = job->cursor++; /* Only this record's hash is retained, and exports start with it. */
+        /* The record at the cursor was removed and only its hash is retained. An export starts with a signed head of
+         * that revision. */
+        job->revision = job->cursor++;
         return audit_put_head_of(audit, db, job->revision, job);
     }
     if (tracker->oldest > 1 && (job->cursor < tracker->oldest || is_forgotten(tracker, &job->filter, rest.first))) {

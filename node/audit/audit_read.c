@@ -160,7 +160,8 @@ static void complete_job(struct audit *audit, const struct turn *turn)
     lapse_result result;
     job->error = (struct lapse_error){.code = LAPSE_OK};
     if (job->op == AUDIT_CHECK && !audit->closing && !atomic_load(&job->abandoned))
-        result = with_database(audit, turn, &job->error); /* A lagging database also gives a verdict. */
+        /* A check of a signed head gets a verdict even if the database lags. */
+        result = with_database(audit, turn, &job->error);
     else if (should_abort(audit, job, clock_boot_us()))
         result = answer_late(audit, job);
     else

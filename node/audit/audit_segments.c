@@ -13,7 +13,8 @@
 #define CLOSE_AGAIN_US (2ll * 1000 * 1000)
 #define PACE_US (1000ll * 1000)
 /* Indexes are half of the database's cost. While more than QUICK_RECORDS arrive per second, indexing is deferred for up
- * to SEGMENTS_WAIT full segments. Queries scan those meanwhile, as they scan the segment that is being written. */
+ * to SEGMENTS_WAIT full segments. Meanwhile, queries scan the unindexed segments, as they scan the segment that is
+ * being written. */
 #define QUICK_RECORDS 4096u
 #define SEGMENTS_WAIT 8u
 
@@ -89,7 +90,7 @@ static lapse_result close_full(struct audit *audit, int64_t now_us, struct lapse
         now_us < writer->segments.close_us || can_wait(writer, now_us))
         return result;
     if (atomic_load_explicit(&audit->full, memory_order_relaxed))
-        return result; /* Keep the remaining space for new events. */
+        return result; /* The disk is full, so build no index and keep the remaining space for new events. */
     result = audit_db_index_segment(writer->db, writer->segments.first, &left, error);
     writer->segments.has_more_work = lapse_is_ok(result) && left > 0;
     return lapse_is_ok(result) && left == 0 ? close_one(audit, error) : result;
@@ -108,8 +109,8 @@ static lapse_result time_of_last(struct audit_db *db, uint64_t first, int64_t *t
     return audit_db_record_damage(db, first, false, result);
 }
 
-/* This node's wall clock must agree, so that a leader whose clock is years ahead cannot make all nodes remove their
- * records. */
+/* Returns whether `time_ms` is older than the retention period, by both cluster time and this node's wall clock. The
+ * wall clock is included so that a leader whose clock is years ahead cannot make all nodes remove their records. */
 static bool is_too_old(const struct audit *audit, int64_t time_ms)
 {
     int64_t now_ms = atomic_load_explicit(&audit->time_ms, memory_order_relaxed);
@@ -140,7 +141,7 @@ static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct la
     struct audit_writer *writer = &audit->writer;
     struct audit_catalog_segment segment;
     int64_t time_ms = 0;
-    uint64_t keep_bytes = audit->keep_bytes; /* Read it once, because it may change. */
+    uint64_t keep_bytes = audit->keep_bytes; /* Read the limit once, because a reload may change it. */
     if ((audit->keep_ms == 0 && keep_bytes == 0) || now_us < writer->segments.keep_us ||
         !audit_verify_is_over(&writer->verify))
         return lapse_ok();
@@ -153,7 +154,7 @@ static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct la
     bool too_many = keep_bytes > 0 && audit_db_bytes(writer->db) > keep_bytes;
     if (!lapse_is_ok(result) || (!too_many && !is_too_old(audit, time_ms)))
         return result;
-    writer->segments.keep_us = now_us; /* More segments may be due. */
+    writer->segments.keep_us = now_us; /* Check again at once, because more segments may have expired. */
     return remove_segment(audit, &segment, error);
 }
 

@@ -106,8 +106,8 @@ static lapse_result read_key(FILE *file, const char *path, EVP_PKEY **pair, stru
     return result;
 }
 
-/* Returns whether the file holds the public key of `pair`. Otherwise it is rewritten, because auditors must collect the
- * key that signs. */
+/* Returns whether the file holds the public key of `pair`. If not, the caller rewrites the file, because auditors read
+ * the node's public key from it. */
 static bool is_public_of(const char *path, const EVP_PKEY *pair)
 {
     FILE *file = fopen(path, "re");

@@ -1,10 +1,10 @@
 /* Verifies, in revision order, all records that were in the database when it was opened. Each event must match its
- * hash, each hash must follow from the previous one, and the columns must match the event. The work is done one slice
- * at a time, so that new events are written in between.
+ * hash, each hash must follow from the previous one, and the columns must match the event. The work is done one batch
+ * of records at a time, so that new events are written in between.
  *
- * The last hash was compared with the log's (audit_gaps.c), and so authenticates all earlier ones. The first record
- * after a gap is trusted provisionally. Later records must follow from it, and it is verified itself when the gap
- * closes. */
+ * audit_gaps.c has compared the newest record's hash with the hash from the Raft log, so that hash authenticates all
+ * earlier records. The first record after a gap is trusted provisionally. Later records must follow from that record,
+ * which is itself verified when the gap is filled. */
 #include <inttypes.h>
 #include <sqlite3.h>
 
@@ -103,7 +103,8 @@ static lapse_result check_indexes(struct audit_db *db, uint64_t first, struct la
     return lapse_is_ok(result) && segment != NULL ? audit_segment_check(segment, error) : result;
 }
 
-/* A closed segment is verified once. After that, its last hash is trusted. */
+/* A closed segment is verified only once. Later verifications skip its records and trust the hash of its last
+ * record. */
 static lapse_result end_segment(struct audit_verify *verify, struct audit_db *db, struct audit_catalog_segment *segment,
                                 struct lapse_error *error)
 {

@@ -58,7 +58,7 @@ static void set_full(struct audit *audit, bool full)
         log_info("the disk of the audit database has free space again", LOG_STR("directory", audit->dir));
 }
 
-/* Deletes the reserve. Returns false if there was none. */
+/* Deletes the file audit.reserve to free its space. Returns false if the file did not exist. */
 static bool release_reserve(struct audit *audit)
 {
     char path[AUDIT_DB_PATH_SIZE];
@@ -70,7 +70,8 @@ static bool release_reserve(struct audit *audit)
     return was_there;
 }
 
-/* Releases the reserve when free space falls below its size. Creates it again when twice its size would remain free. */
+/* Deletes the file audit.reserve when the free space falls below the file's size. Creates the file again when twice its
+ * size would remain free. */
 static void check_space(struct audit *audit, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
@@ -115,7 +116,8 @@ void audit_publish(struct audit *audit)
 {
     const struct audit_gaps *tracker = &audit->writer.tracker;
     struct audit_gaps shown = *tracker;
-    /* Later records, left by an earlier process, are published and signed only after the log has replayed them. */
+    /* An earlier process may have left records beyond the core's position. They are published and signed only after the
+     * Raft log has replayed them. */
     if (shown.newest > audit->writer.core_position.revision)
         shown.newest = audit->writer.core_position.revision;
     while (shown.n_gaps > 0 && shown.gaps[shown.n_gaps - 1].first > shown.newest)
@@ -263,7 +265,8 @@ lapse_result audit_commit(struct audit *audit, const struct audit_gaps *tracker,
                                         : result;
 }
 
-/* The core wrote the items and their events up to AUDIT_GATHER_US ago, so they are not in this CPU's cache. */
+/* Prefetches the next item and its event. The core wrote them up to AUDIT_GATHER_US ago, so they are not in this CPU's
+ * cache. */
 static void prefetch_after(const struct audit_item *item)
 {
     const struct audit_item *next = STAILQ_NEXT(item, entry);
@@ -331,7 +334,8 @@ static void handle_frame(struct audit *audit, struct audit_inbox_frame *inbox, i
     free(inbox);
 }
 
-/* Returns whether a job needs unwritten records, or the log waits to be dropped. The caller must hold the lock. */
+/* Returns whether a job needs unwritten records, or a compaction of the Raft log waits for them. The caller must hold
+ * the lock. */
 static bool is_awaited(const struct audit *audit)
 {
     if (atomic_load(&audit->durable_wanted) > atomic_load(&audit->durable))

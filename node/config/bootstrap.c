@@ -162,7 +162,7 @@ static void append_policy(const struct cluster_plan *plan, struct buf *out)
 }
 
 /* Writes one line per value, followed by the encoded policy, which may differ between releases. No value can contain a
- * newline, so only equal plans give the same text. */
+ * newline, so two plans give the same text only if they are equal. */
 static void canonical_text(const struct cluster_plan *plan, struct buf *text)
 {
     lapse_result result = buf_printf(text, "lapse cluster 1\nname %s\n", plan->name);

@@ -16,7 +16,7 @@
 #include "net/pki/recovery_key.h"
 #include "node/config/host_port.h"
 
-/* The id is a name, a hyphen, 16 digits and a NUL. */
+/* A cluster id consists of the cluster's name, a hyphen, 16 hexadecimal digits and a NUL. */
 #define CLUSTER_NAME_MAX 40
 #define CLUSTER_PLAN_ID_SIZE (CLUSTER_NAME_MAX + 1 + 16 + 1)
 #define CLUSTER_TOKEN_MAX 128

@@ -145,7 +145,8 @@ const size_t n_settings = ARRAY_LEN(settings) - 1;
 
 #define VARIABLE_PREFIX "LAPSED_"
 
-/* Returns the setting of the variable `name`, or NULL and the most similar name. */
+/* Returns the setting of the environment variable `name`. If there is none, returns NULL and sets `nearest` to the most
+ * similar variable name. */
 static const struct setting *find_setting(const char *name, struct suggestion *nearest)
 {
     *nearest = (struct suggestion){.typed = name};

@@ -1,8 +1,8 @@
 /* A node's configuration. The environment overrides the file, and flags override both.
  *
  * One table in config.c defines each setting's section, key, type, range, default and help. The names of its
- * environment variable and its flag are derived from these. --help and --print-config are generated from the table, and
- * a test compares the manual page with it. */
+ * environment variable and its flag are derived from the section and the key. --help and --print-config are generated
+ * from the table, and a test compares the manual page with it. */
 #ifndef LAPSE_NODE_CONFIG_CONFIG_H
 #define LAPSE_NODE_CONFIG_CONFIG_H
 
@@ -19,34 +19,35 @@ struct config {
     char data_dir[CONFIG_PATH_SIZE]; /* data-dir */
     char join[CONFIG_PATH_SIZE];     /* Members that a new node accepts before it knows the membership. */
     /* [listen] For port 0, the system chooses one. */
-    struct host_port client;           /* gRPC, default 127.0.0.1:7400 */
-    struct host_port advertise_client; /* Without a host: derived from `client`. */
-    struct host_port peer;             /* default 127.0.0.1:7401 */
-    struct host_port http;             /* Metrics and health, default 127.0.0.1:7402. Off without a host. */
-    struct host_port login;            /* Off without a host, which is the default. */
-    struct host_port scim;             /* Off without a host, which is the default. */
+    struct host_port client; /* gRPC, default 127.0.0.1:7400 */
+    /* The address that clients are given. If its host is empty, it is derived from `client`. */
+    struct host_port advertise_client;
+    struct host_port peer;  /* default 127.0.0.1:7401 */
+    struct host_port http;  /* Metrics and health, default 127.0.0.1:7402. An empty host disables the port. */
+    struct host_port login; /* The login port. An empty host, which is the default, disables it. */
+    struct host_port scim;  /* The SCIM port. An empty host, which is the default, disables it. */
     /* [tls] PEM files. deny_list may be empty. */
     char certificate[CONFIG_PATH_SIZE];
     char key[CONFIG_PATH_SIZE];
     char ca_file[CONFIG_PATH_SIZE];
     char deny_list[CONFIG_PATH_SIZE];
     /* [raft] */
-    uint32_t election_timeout_ms; /* 150 */
-    uint32_t heartbeat_ms;        /* 10 */
-    uint64_t snapshot_bytes;      /* "64MiB": log bytes after which a snapshot is taken */
-    uint64_t segment_bytes;       /* "64MiB": size of one file of the log */
-    uint64_t disk_reserve_bytes;  /* "64MiB": space that only revocations and expiry may use */
+    uint32_t election_timeout_ms; /* Default 150. */
+    uint32_t heartbeat_ms;        /* Default 10. */
+    uint64_t snapshot_bytes;      /* Bytes of log after which a snapshot is taken. Default 64MiB. */
+    uint64_t segment_bytes;       /* Size of one file of the log. Default 64MiB. */
+    uint64_t disk_reserve_bytes;  /* Disk space that only revocations and expiry may use. Default 64MiB. */
     /* [limits] */
     uint32_t edge_threads;              /* 0 to 64, default 1. With 0, one edge runs on the core loop. */
-    uint32_t connections_max;           /* 16000 */
-    uint32_t connections_per_principal; /* 4096 */
-    uint32_t calls_per_principal;       /* in flight: 4096 */
-    uint32_t requests_per_second;       /* per principal: 20000 */
-    uint32_t writes_per_second;         /* per principal: 1000 */
+    uint32_t connections_max;           /* Default 16000. */
+    uint32_t connections_per_principal; /* Default 4096. */
+    uint32_t calls_per_principal;       /* Calls in flight. Default 4096. */
+    uint32_t requests_per_second;       /* Per principal. Default 20000. */
+    uint32_t writes_per_second;         /* Per principal. Default 1000. */
     uint32_t standby_connections;
-    uint32_t lease_ms_max; /* Maximum lease of an enforcement point: 15000 */
-    uint32_t ring_events;  /* 65536 */
-    uint64_t ring_bytes;   /* "64MiB" */
+    uint32_t lease_ms_max; /* Maximum lease of an enforcement point. Default 15000. */
+    uint32_t ring_events;  /* Maximum number of events buffered for subscribers. Default 65536. */
+    uint64_t ring_bytes;   /* Maximum total size of the buffered events. Default 64MiB. */
     uint64_t memory_bytes; /* 0 uses the limits of the machine and its cgroups. */
     /* [webhooks] */
     char webhooks[CONFIG_PATH_SIZE]; /* Path of the file (node/webhooks/hook_config.h), or empty. */
@@ -62,11 +63,11 @@ struct config {
     char scim_certificate[CONFIG_PATH_SIZE];
     char scim_key[CONFIG_PATH_SIZE];
     /* [audit] */
-    uint64_t audit_reserve_bytes; /* "16MiB": released when the disk is full. 0 reserves nothing. */
-    uint32_t audit_keep_days;     /* "0" keeps records of any age. */
-    uint64_t audit_keep_bytes;    /* "0" sets no limit on their size. */
+    uint64_t audit_reserve_bytes; /* Disk space that is released when the disk is full; 0 for none. Default 16MiB. */
+    uint32_t audit_keep_days;     /* Retention of audit records by age. The default, 0, sets no limit. */
+    uint64_t audit_keep_bytes;    /* Retention of audit records by total size. The default, 0, sets no limit. */
     /* [refusals] */
-    uint32_t refusals_keep_days; /* 30 */
+    uint32_t refusals_keep_days; /* Retention of recorded refusals. Default 30. */
     /* [log] */
     enum log_level log_level;
     enum log_format log_format;

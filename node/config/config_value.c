@@ -48,7 +48,8 @@ void setting_format(const struct setting *setting, const struct config *config, 
     const void *member = (const char *)config + setting->offset;
     const bool is_number =
         setting->parse == setting_number || setting->parse == setting_bytes || setting->parse == setting_word;
-    const uint64_t number = !is_number                          ? 0 /* Other types may not be aligned as a number. */
+    /* Read only numeric settings, because other types may not be aligned for a number. */
+    const uint64_t number = !is_number                          ? 0
                             : setting->size == sizeof(uint64_t) ? *(const uint64_t *)member
                                                                 : *(const uint32_t *)member;
     value[0] = '\0';
@@ -62,6 +63,6 @@ void setting_format(const struct setting *setting, const struct config *config, 
         (void)snprintf(value, SETTING_VALUE_SIZE, "off");
     else if (setting->parse != setting_number)
         host_port_format(member, value);
-    else if (number >= setting->min) /* A zero below the range means unset. */
+    else if (number >= setting->min) /* A value of 0 below the setting's minimum means that the setting is unset. */
         (void)snprintf(value, SETTING_VALUE_SIZE, "%" PRIu64, number);
 }

@@ -23,7 +23,8 @@
 #define STEP_DOWN_POLL_MS 10
 #define FLUSH_ROUNDS 4
 #define CORE_MAILBOX_MAX 65536u
-/* Ten seconds, in housekeeping rounds. */
+/* Housekeeping rounds (ten seconds) for which a node waits for its known members before it accepts the nodes in
+ * node.join. */
 #define JOIN_AFTER_ROUNDS 100
 
 /* --- Replica I/O -------------------------------------------------------------------------------------------------- */
@@ -47,7 +48,8 @@ static void submit_jobs(struct core *core)
 }
 
 /* Queues a disk job. A leader sends its frames with new entries before it wakes its disk thread, which may preempt this
- * thread. Two followers, or one follower and this node, form a majority, and the followers have the longer path. */
+ * thread. A commit needs a write on at least one follower, which takes longer than the local write because it includes
+ * the network. */
 static void io_storage(void *arg, struct storage_job *job)
 {
     struct core *core = arg;
@@ -383,8 +385,9 @@ static void on_due(uv_timer_t *timer)
 
 static void flush_iteration(struct core *core)
 {
-    /* The leases process applied entries, and their output is sent at once. On the leader's own node, a request and its
-     * response take two rounds. Remaining work continues in the next iteration, which starts immediately. */
+    /* Let the lease protocol process the applied entries, and send its output at once. On the leader's own node, a
+     * lease request and its response take two rounds of this loop. Remaining work continues in the next iteration of
+     * the event loop, which starts immediately. */
     uint64_t until_ns = uv_hrtime() + LIMIT_TURN_NS;
     core->leases_gave = true;
     for (int round = 0; core->leases_gave && (round == 0 || (round < FLUSH_ROUNDS && uv_hrtime() < until_ns));
@@ -414,7 +417,8 @@ static void on_check(uv_check_t *check)
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct core *core = prepare->data;
-    submit_jobs(core); /* TLS has now written the frames from the check phase. */
+    /* Submit the disk jobs only now, after TLS has written the frames that the loop's check phase produced. */
+    submit_jobs(core);
     flush_iteration(core);
     submit_jobs(core);
     const int64_t due_us[] = {replica_next_due_us(core->replica), core_lease_next_due_us(core),
@@ -526,9 +530,10 @@ static lapse_result read_join(const struct core *core, struct members *joined, s
     return result;
 }
 
-/* A new node knows no member yet. Neither does a node that was down until all members that it knew were replaced. But
- * the nodes in node.join may have been removed since the operator listed them, and only the other members know that. A
- * node with known members therefore first gives them time to connect. */
+/* Accepts the nodes in node.join as peers. A new node needs them because it has no members yet, and so does a node that
+ * was down until all its known members were replaced. However, the nodes in node.join may have been removed since the
+ * operator listed them, and only the other members have that information. A node with known members therefore first
+ * gives those members time to connect. */
 void core_join_housekeep(struct core *core)
 {
     struct members joined;

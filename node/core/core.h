@@ -18,8 +18,8 @@ struct audit;
 struct core;
 
 struct core_handler {
-    /* Reports new events in the ring, or a change of the silent nodes. Called on the core loop, at most once per
-     * iteration. */
+    /* Reports new events in the ring, or a change in the set of nodes that do not respond to the leader. Called on the
+     * core loop, at most once per iteration. */
     void (*on_events)(void *arg);
     /* Reports that the replica has stopped permanently. The process must exit. Called on the core loop. */
     void (*on_fatal)(void *arg, const struct lapse_error *error);
@@ -34,14 +34,15 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
 bool core_submit(struct core *core, struct core_call *call);
 /* Returns the event ring. Any thread. */
 struct ring *core_ring(struct core *core);
-/* Returns an upper bound of cluster time. The boot clock advances it while the core is busy and while there is no
- * leader. Returns 0 until this process has learned the time, which it has once a quorum has confirmed a read. Any
- * thread. */
+/* Returns an upper bound of cluster time. The bound advances with the boot clock while the core is busy and while there
+ * is no leader. Returns 0 until this process has obtained cluster time, at the latest when a quorum confirms its first
+ * read. Any thread. */
 int64_t core_time_ms(const struct core *core);
 /* Returns the clock_boot_ms() at which another node's process was last found to have exited, or 0 if none was. Any
  * thread. */
 int64_t core_peer_absent_since_ms(const struct core *core);
-/* Updates `copy`, which starts zeroed, to the current list of local domains. Cheap if it is up to date. Any thread. */
+/* Updates `copy`, which starts zeroed, to the current list of local domains. The call is cheap if `copy` is up to date.
+ * Any thread. */
 void core_copy_local_domains(struct core *core, struct local_domain_set *copy);
 
 /* The cluster's membership, as this node has applied it. */
@@ -58,8 +59,8 @@ static inline struct slice core_membership_bytes(const struct core_membership *m
 }
 /* Brings `copy`, which starts zeroed, up to date. Any thread. It takes no lock unless the membership has changed. */
 void core_membership_copy(struct core *core, struct core_membership *copy);
-/* Returns whether clients of node `id` should move to this node: that node does not respond to the leader, and this one
- * holds a lease. Any thread. */
+/* Returns whether clients of node `id` should move to this node: node `id` does not respond to the leader, and this
+ * node holds a node lease, so it can renew the leases of points. Any thread. */
 bool core_is_node_silent(const struct core *core, uint64_t id);
 /* Returns a number that changes whenever a result of core_is_node_silent does. Any thread. */
 uint64_t core_silence_version(const struct core *core);
@@ -71,8 +72,8 @@ struct audit *core_audit(struct core *core);
 uint16_t core_peer_port(const struct core *core);
 void core_set_identity(struct core *core, struct tls_identity *identity);
 struct issuer;
-/* Tests an issuer's identity provider and then calls core_issuer_tried(). It is NULL on a node without a login port.
- * Runs on the core loop. */
+/* Tests an issuer's identity provider and then calls core_issuer_tried(). Runs on the core loop. A node without a login
+ * port has no such callback. */
 typedef void (*core_issuer_trial)(void *arg, const struct issuer *issuer, struct core_call *call);
 void core_on_try_issuer(struct core *core, core_issuer_trial trial, void *arg);
 /* Completes the test of an issuer. `fault` is the reason why logins through it would fail, or empty if they would
@@ -91,8 +92,8 @@ void core_reload(struct core *core, const struct config *fresh);
 /* Starts the shutdown. Calls that wait for a barrier are redirected to other nodes, and a leader transfers its
  * leadership. `done` is called after the transfer, or after one or two election timeouts. */
 void core_step_down(struct core *core, void (*done)(void *arg), void *arg);
-/* Continues the shutdown once clients no longer send calls. `done` is called when the use of grants at this node has
- * been recorded or cannot be recorded, after at most LIMIT_USE_CLOSE_MS. */
+/* Continues the shutdown once clients no longer send calls. `done` is called when the pending counts of grant uses at
+ * this node have been committed or cannot be committed, after at most LIMIT_USE_CLOSE_MS. */
 void core_record_last_uses(struct core *core, void (*done)(void *arg), void *arg);
 /* Returns whether the disk is stalled, in which case core_close would block on it. Returns false after a fatal
  * error. */

@@ -49,7 +49,8 @@ static struct audit_position place_of(const struct store *store)
         .epoch = store_epoch(store), .revision = store_revision(store), .head = *store_chain_head(store)};
 }
 
-/* There are ten checks per second. The writer needs at most a few seconds to close a segment. */
+/* Number of checks without progress after which the audit's writer counts as stalled. There are ten checks per second,
+ * and the writer needs at most a few seconds to close a segment. */
 #define STALLED_CHECKS_MAX 200u
 #define DAY_MS (INT64_C(24) * 3600 * 1000)
 

@@ -22,7 +22,8 @@
 #include "proto/lapse/v1/cluster.pb.h"
 
 #define SECOND_US (1000ll * 1000)
-/* Maximum time that a call waits for the replica to save. It is shorter than any client's timeout. */
+/* Maximum time that a call waits for the replica to write the backup file. This time is shorter than any client's
+ * timeout. */
 #define WAIT_US (1 * SECOND_US)
 /* After SILENT_US of inactivity, another client may replace a backup. After FORGOTTEN_US, the backup is discarded. */
 #define SILENT_US (3 * SECOND_US)
@@ -41,7 +42,9 @@ struct core_backup {
     int64_t requested_us;
     int64_t begun_ms; /* In cluster time. */
     struct side_file file;
-    int64_t kept_ms, saved_ms; /* Time of the newest confirmed backup, and the value in the file. */
+    /* `kept_ms` is the time of the newest confirmed backup. `saved_ms` is the value of `kept_ms` in the file
+     * `backup`. */
+    int64_t kept_ms, saved_ms;
 };
 
 static void end_backup(struct core_backup *backup)
@@ -152,7 +155,7 @@ void core_backup_begin(struct core_call *call)
     backup->saved = backup->reading = backup->was_read = false;
     backup->fault.code = LAPSE_OK;
     backup->size = 0;
-    backup->begun_ms = call->time_ms; /* Not the time of the last change, which may be old. */
+    backup->begun_ms = call->time_ms; /* Use the current cluster time, because the store's last change may be old. */
     random_bytes(&backup->id, sizeof backup->id);
     answer_chunk(backup, call, 0, slice_of(NULL, 0));
 }
@@ -213,7 +216,8 @@ void core_backup_housekeep(struct core *core)
     if (is_silent(backup, backup->was_read ? SILENT_US : FORGOTTEN_US))
         end_backup(backup);
     if (backup->call != NULL && !backup->saved && clock_boot_us() - backup->requested_us > WAIT_US)
-        answer_chunk(backup, take_call(backup), 0, slice_of(NULL, 0)); /* The client retries. */
+        /* Respond without data, so that the client requests the chunk again. */
+        answer_chunk(backup, take_call(backup), 0, slice_of(NULL, 0));
     if (backup->kept_ms == backup->saved_ms || !side_file_is_free(&backup->file))
         return;
     buf_clear(&backup->file.image);

@@ -12,8 +12,8 @@
 #include "proto/lapse/v1/grants.pb.h"
 
 #define BUCKETS 4096u
-/* Time for which a followed barrier's progress is kept after the last request. The edge sends the next request when the
- * client has read the response. */
+/* Time for which a barrier's progress is kept after the last request of a RevokeAndFollow stream. The edge sends the
+ * next request when the client has read the previous response. */
 #define LINGER_US (2 * 1000 * 1000ll)
 /* Minimum interval between two messages to one client. */
 #define FOLLOW_US (20 * 1000ll)
@@ -177,9 +177,9 @@ static void send_progress(struct core_call *call, const struct barrier *barrier,
 
 /* --- Decisions ---------------------------------------------------------------------------------------------------- */
 
-/* Returns whether the call's wait level is reached. A completed barrier proves that every point denies access. So do
- * the points' own acknowledgements, which the leader has forwarded. FAILED concerns only sessions: such a point denies
- * too. */
+/* Returns whether the call's wait level is reached. A completed barrier proves that every point denies access. For the
+ * level RECEIVED, the points' acknowledgements in the leader's progress report prove the same. A point with a FAILED
+ * receipt also denies new access, because FAILED concerns only existing sessions. */
 static bool is_reached(const struct core_call *call, const struct barrier *barrier, const struct tracked *tracked)
 {
     return barrier->done || (call->wait == lapse_v1_WaitLevel_RECEIVED && tracked != NULL && tracked->all_received);
@@ -200,7 +200,9 @@ static bool try_complete(struct core_call *call, const struct tracked *tracked, 
         return true;
     }
     if (!store_barrier_get(core_call_store(call), call->barrier, &barrier)) {
-        answer_forgotten(call); /* It may have been FAILED or untracked, so do not report success. */
+        /* The barrier is not in the store. Its outcome may have been FAILED, or it was never tracked, so do not report
+         * success. */
+        answer_forgotten(call);
         complete_call(call, NULL, tracked);
         return true;
     }
@@ -317,8 +319,9 @@ void core_barriers_replaced(struct core *core)
         mark_changed(core->barriers, tracked);
 }
 
-/* Waiting points are listed first, so the result also holds for omitted points. An empty list means that the receipts
- * are about to be committed. */
+/* Returns whether all points have received the barrier. The leader's list may be truncated, but it starts with the
+ * WAITING points, so no omitted point is waiting unless a listed one is. An empty list means that the receipts are
+ * about to be committed. */
 static bool all_received(const struct lease_progress *progress)
 {
     for (uint32_t i = 0; i < progress->n; i++)
@@ -346,7 +349,7 @@ void core_barriers_progress(void *arg, const struct lease_progress *progress)
 
 /* --- Abandoned calls ---------------------------------------------------------------------------------------------- */
 
-/* One mail serves any number of calls, which are identified by their `abandoned` flags. */
+/* Handles abandoned calls. One mail covers any number of calls, which are identified by their `abandoned` flags. */
 static void run_abandoned(struct mail *mail)
 {
     struct core_barriers *barriers = CONTAINER_OF(mail, struct core_barriers, abandoned);

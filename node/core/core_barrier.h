@@ -12,8 +12,9 @@
  * - ABORTED "FAILED: ..." if a session could not be terminated.
  * - ABORTED "NOT ENDED: ..." if points deny new access but cannot terminate existing sessions, or have disappeared
  *   without terminating them.
- * - DEADLINE_EXCEEDED "PENDING: ..." with the names of the missing points, which the leader reports while a barrier is
- *   followed. A barrier that is no longer in the store is also PENDING, because its outcome is unknown.
+ * - DEADLINE_EXCEEDED "PENDING: ..." with the names of the missing points, which the leader reports to the nodes that
+ *   have subscribed to the barrier's progress. A barrier that is no longer in the store is also PENDING, because its
+ *   outcome is unknown.
  *
  * A client that follows the progress resubmits the same call (CORE_FOLLOW). The call returns the latest state as soon
  * as it is newer than the version that the client has seen. Between two submissions, only the barrier's progress is

@@ -1,5 +1,5 @@
 /* Builds the responses about a barrier: the error messages, and the messages of RevokeAndFollow. An error message lists
- * the names before the advice, because an operator reads them first. */
+ * the names of the points before the advice, because an operator needs the names first. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -87,7 +87,8 @@ static bool name_exposure(void *arg, const struct exposure *exposure, struct sli
     return true;
 }
 
-/* Names check-only points. Only their receipts have `not_ended` set without a reason. */
+/* Adds the names of the points that only check access and cannot terminate sessions. Only their receipts have
+ * `not_ended` set without a reason. */
 static void name_check_only(void *arg, const struct receipt *receipt, struct slice point)
 {
     if (receipt->not_ended && receipt->reason.len == 0 && receipt->level == RECEIPT_RECEIVED)
@@ -113,7 +114,8 @@ void answer_exposed(struct core_call *call, const struct barrier *barrier)
 
 /* --- PENDING ------------------------------------------------------------------------------------------------------ */
 
-/* Returns the remaining time that the leader reported, minus the time since the report. */
+/* Returns the time until the point's lease expires: the value that the leader reported, minus the time since that
+ * report. */
 static uint32_t left_ms(const struct tracked *tracked, const struct lease_progress_point *point, int64_t now_us)
 {
     int64_t left = point->left_ms - (now_us - tracked->reported_us) / 1000;

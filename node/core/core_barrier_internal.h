@@ -5,8 +5,8 @@
 
 #include "node/core/core_barrier.h"
 
-/* Maximum number of points named in a message. A client that follows the progress receives all that the leader
- * reports. */
+/* Maximum number of points named in a message. A client that follows the progress receives all the points that the
+ * leader reports. */
 #define NAMED_MAX 8u
 
 /* A barrier that calls on this node wait for. */
@@ -17,10 +17,10 @@ struct tracked {
     bool changed; /* The barrier is in the `next_changed` list. */
     uint64_t barrier;
     struct core_call *waits;
-    int64_t idle_us; /* Time at which the last waiting call left. */
+    int64_t idle_us; /* Time at which the last call stopped waiting for this barrier. */
     bool streamed;   /* A client follows the barrier's progress. */
 
-    /* The leader's last report. */
+    /* The following members hold the leader's last progress report for this barrier. */
     uint64_t version; /* 0 until the first report. */
     int64_t reported_us;
     bool all_received;

@@ -28,10 +28,11 @@
 
 /* Maximum number of grants scanned for one page or one slice of a snapshot. This takes about a millisecond. */
 #define SCAN_MAX 4096u
-/* Maximum size of a slice of a snapshot. The edge waits for its connection between slices. */
+/* Maximum size of a slice of a snapshot. Between two slices, the edge waits until the connection is writable. */
 #define SLICE_BYTES_MAX (64u * 1024)
 
-/* A page token consists of the store's cursor and its origin, in hexadecimal. */
+/* A page token consists of the store's cursor and a number that identifies the in-memory store that issued it, both in
+ * hexadecimal. */
 #define PAGE_TOKEN_SIZE 33
 
 const struct store *core_call_store(const struct core_call *call)
@@ -110,7 +111,8 @@ static void run_list(struct core_call *call)
     struct core_page page = {.call = call};
     struct position position = core_call_position(call);
     char token[PAGE_TOKEN_SIZE] = "";
-    /* Each store object numbers its grants differently, so a cursor from another one would silently skip grants. */
+    /* Each in-memory store numbers its grants differently, so a cursor from another node, process or snapshot would
+     * silently skip grants. */
     const uint64_t origin = call->core->list_salt + replica_store_generation(call->core->replica);
     if (call->scan.cursor != 0 && call->scan.cursor_origin != origin) {
         core_call_refuse(call, LAPSE_OUT_OF_RANGE,
@@ -139,7 +141,8 @@ static void answer_check(struct core_call *call)
     }
     if (!allowed)
         core_refusals_check(call, verdict, found ? &grant : NULL);
-    /* The nearest miss may be about another resource. */
+    /* The grant that came closest to allowing the access may be for another resource, so check that the caller may see
+     * it. */
     found = found && core_call_may_see(call, &grant);
     core_call_finish(call,
                      PROTO_ENCODE(&call->response, check_response, PROTO_POINT(position), .allowed = allowed,
@@ -199,7 +202,8 @@ static lapse_result write_history(struct core_call *call)
 
 static void run_watch_open(struct core_call *call)
 {
-    /* After an outage, this read can complete before the next probe does. */
+    /* Record that the event ring is current. After an outage, this read can complete before the next readiness check
+     * does. */
     ring_confirm(call->core->ring, call->requested_us / 1000);
     core_call_answer(call);
 }
@@ -209,8 +213,8 @@ static void run_guard_open(struct core_call *call)
     const struct store *store = core_call_store(call);
     struct point point;
     call->registered = store_point_get(store, call->scan.instance, &point);
-    /* Without this, a machine that was suspended while another replaced it would register again and fence the working
-     * one. */
+    /* Detect an instance that a newer one has replaced. Otherwise a machine that resumes from suspension would register
+     * again and fence its working replacement. */
     call->superseded = call->scan.point.len > 0 && !call->registered && lease_has_successor(store, call->scan.point, 0);
     if (store_may_guard(store, slice_str(call->principal), call->scan.scope))
         core_call_finish(call, write_history(call));
@@ -307,10 +311,10 @@ static void begin_system_write(struct core_call *call)
 static const struct {
     void (*run)(struct core_call *call);
     bool writes;
-    bool quorum;      /* Linearizable: a quorum must respond first. */
-    bool stale;       /* The caller may waive the quorum. Only for reads that never decide about access. */
+    bool quorum; /* Linearizable: a quorum must respond first. */
+    bool stale; /* The caller may request a read without a quorum. Set only for reads that never decide about access. */
     bool is_internal; /* Issued by the node itself, so no role is checked. */
-    bool is_long;     /* Scheduled by run_queue.c. */
+    bool is_long;     /* The operation is an expensive read, which run_queue.c schedules. */
 } ops[CORE_OPS] = {
     [CORE_WRITE] = {.writes = true},
     [CORE_SET_ROLES] = {.writes = true},
@@ -401,8 +405,9 @@ static bool has_old_names(const struct core_call *call)
     return call->names != store_local_domains(core_call_store(call))->revision && !ops[call->op].is_internal;
 }
 
-/* Returns whether the call belongs to an enforcer's watch while cluster time is unverified. Every check is denied in that
- * state, which a snapshot cannot express. Operators keep their watches, because they have to set the time. */
+/* Returns whether the call belongs to an enforcer's watch while cluster time is unverified. While the time is
+ * unverified every check is denied, but a watch's snapshot cannot express that. Operators keep their watches, because
+ * they have to set the time. */
 static bool is_watch_suspended(const struct core_call *call)
 {
     return call->is_watch && (call->roles & (ROLE_ENFORCER | ROLE_OPERATOR)) == ROLE_ENFORCER &&
@@ -539,9 +544,9 @@ void core_call_run(struct mail *mail)
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
         return;
     }
-    /* A caller without a role may have been given one that this node has not applied yet, which is true of all roles
-     * after a restart. Check again after a quorum read, so that unauthorized callers cannot write to the log and
-     * authorized ones are not refused. The store checks the roles of every command again. */
+    /* A caller without a role may have a role assignment that this node has not applied yet, as is the case for all
+     * assignments just after a restart. Check again after a quorum read, so that unauthorized callers cannot write to
+     * the log and authorized ones are not refused. The store checks the roles of every command again. */
     bool has_no_role = !ops[call->op].is_internal && core_call_roles(call) == 0;
     if (call->stale && ops[call->op].stale && !has_no_role) {
         /* A node that started without its peers has no current cluster time, so use the time of the last applied

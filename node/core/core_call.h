@@ -2,7 +2,7 @@
  *
  *   edge: fill, core_submit() --mail--> core: run, perhaps wait for a commit or a quorum --mail--> edge: answered()
  *
- * The edge owns the struct before core_submit, and again from the `answered` callback on. */
+ * The edge owns the struct before core_submit, and again once the `answered` callback is called. */
 #ifndef LAPSE_NODE_CORE_CORE_CALL_H
 #define LAPSE_NODE_CORE_CORE_CALL_H
 
@@ -26,7 +26,7 @@ enum core_op {
     CORE_CALLER,     /* -> `roles`; needs a quorum only if the caller has no role */
     CORE_MEMBERS,    /* -> Membership; needs no quorum */
     CORE_MEMBERS_LINEARIZABLE,
-    /* Returns an array of `struct random_id`, sorted: instances that open barriers wait for. */
+    /* Returns the point instances that open barriers wait for, as a sorted array of `struct random_id`. */
     CORE_AWAITED_POINTS,
     CORE_STATUS,       /* -> StatusResponse; needs no quorum */
     CORE_ROLES,        /* -> ListRolesResponse */
@@ -55,7 +55,7 @@ enum core_op {
     CORE_LOGIN,          /* `scan.prefix` -> the valid lapse.v1.Login of that name; unauthenticated */
     CORE_LOG_IN,         /* `command` with an issuer's assertion -> the new lapse.v1.Login; unauthenticated */
     CORE_TRY_ISSUER,     /* `issuer` -> TryIssuerResponse, after this node has contacted the provider */
-    CORE_READ_STORE,     /* Calls `read_store` with the store; linearizable. For the SCIM port, whose clients have no role. */
+    CORE_READ_STORE,     /* Calls `read_store`; linearizable. For the SCIM port, whose clients have no role. */
     CORE_SYSTEM_WRITE,   /* `command`, run as the cluster itself -> `revision`; for the SCIM port */
     CORE_AUDIT_OPEN,     /* -> `revision`, `epoch`, `time_ms`, and `roles` to authorize reads; linearizable */
     CORE_BACKUP,         /* Starts a backup -> BackupChunk; linearizable */
@@ -79,16 +79,16 @@ struct core_scan {
     /* SESSIONS: resume after this session of the point that registered at revision `cursor`. */
     struct random_id instance;
     uint64_t cursor;
-    uint64_t cursor_origin; /* LIST: identifies the store object for which a nonzero `cursor` is valid. */
+    uint64_t cursor_origin; /* LIST: identifies the in-memory store for which a nonzero `cursor` is valid. */
     uint32_t page;
     /* POINTS: resume after this id and the revision `cursor`. OBJECTS, SCAN_LOCKS: resume after this name. Empty starts
      * at the first item. */
     struct slice after;
-    uint8_t *cursor_buffer;        /* SCAN_LOCKS: the buffer that holds `after`. */
-    enum object_kind kind; /* OBJECTS */
-    struct slice prefix;   /* OBJECTS: selects names with this prefix. */
-    bool mine;             /* OBJECTS: selects objects that concern the caller. */
-    /* ISSUERS: the core sets it to the members' login ports, separated by commas. */
+    uint8_t *cursor_buffer; /* SCAN_LOCKS: the buffer that holds `after`. */
+    enum object_kind kind;  /* OBJECTS */
+    struct slice prefix;    /* OBJECTS: selects names with this prefix. */
+    bool mine;              /* OBJECTS: selects objects that concern the caller. */
+    /* ISSUERS: the addresses of the members' login ports, separated by commas. Set by the core. */
     struct slice login_addresses;
 };
 
@@ -107,7 +107,8 @@ struct core_upgrade {
 struct core_ending {
     struct random_id session;
     struct random_id instance; /* The point that holds the session. Set by the core. */
-    bool returns_outcome;      /* See EndSessionRequest. */
+    /* Return FAILED and NOT ENDED in the response instead of as errors (see EndSessionRequest). */
+    bool returns_outcome;
 };
 
 struct core_find {
@@ -120,18 +121,21 @@ struct core_backup_cursor {
 };
 
 struct core_explain {
-    struct grant_query query; /* Without a resource, it covers all refusals of the subject. */
-    int64_t at_ms;            /* See ExplainRequest. */
+    /* The access to explain. Without a resource, the query covers all refusals of the subject. */
+    struct grant_query query;
+    int64_t at_ms; /* The refusals nearest to this time are returned (see ExplainRequest). */
 };
 
 struct core_preview {
-    struct grant_query presenter; /* See struct store_previewer. */
-    struct slice items;           /* Pairs of resource and action. A space follows each string. */
+    /* The client that an enforcement point has authenticated (see struct store_previewer). */
+    struct grant_query presenter;
+    struct slice items; /* Pairs of resource and action. A space follows each string. */
 };
 
 /* Facts that the login port supplies in addition to the command. */
 struct core_login_facts {
-    uint32_t given; /* See struct issuer_identity. */
+    /* Length of the prefix of the subject that does not come from a claim (see struct issuer_identity). */
+    uint32_t given;
 };
 
 struct core_call {
@@ -144,13 +148,13 @@ struct core_call {
     enum core_op op;
     const char *method;                    /* Static string with the gRPC method's path, or NULL. */
     char request_id[LIMIT_REQUEST_ID + 1]; /* Identifies the call to its caller and in the log. */
-    int64_t requested_us;                      /* Boot time at which the call was submitted. */
+    int64_t requested_us;                  /* Boot time at which the call was submitted. */
     char principal[LIMIT_PRINCIPAL + 1];   /* In canonical form (proto/grant/principal.h). */
     uint8_t login[LOGIN_KEY_BYTES];        /* The key of the caller's login, if `by_login` is set. */
     bool by_login;
     int64_t certificate_expires_ms; /* Expiry of the caller's certificate. */
     uint64_t names; /* Revision of the list of local domains with which all names in this call were canonicalized. */
-    const struct local_domain_set *own; /* That list. Valid until core_submit. */
+    const struct local_domain_set *own; /* The list of local domains at revision `names`. Valid until core_submit. */
     int64_t timeout_ms;
     bool stale;    /* A read may be served from this node's store without a quorum. */
     bool is_watch; /* The call belongs to a Grants.Watch stream. */
@@ -168,7 +172,7 @@ struct core_call {
         struct core_upgrade upgrade;
         struct core_ending ending;           /* END_SESSION */
         struct core_backup_cursor backup;    /* BACKUP_READ */
-        int64_t kept_ms;                     /* BACKUP_KEPT: the cluster time of the backup. */
+        int64_t kept_ms;                     /* BACKUP_CONFIRM: the cluster time of the backup. */
         struct core_login_facts login_facts; /* LOG_IN */
         struct slice issuer;                 /* TRY_ISSUER: the encoded issuer. */
         /* Runs on the core loop, must take at most a millisecond, and may set `error`. */
@@ -177,12 +181,12 @@ struct core_call {
     struct slice groups; /* LOG_IN: the space-separated groups if they exceed the limit of a login, otherwise empty. */
     struct buf command;  /* The encoded command. Its request key is always set. */
     struct grant_id grant;
-    uint64_t barrier;      /* Output of a revocation, and input of FOLLOW and BARRIER. */
-    uint64_t version;      /* CORE_FOLLOW: version of the last progress seen, or 0. */
-    uint32_t wait;         /* lapse.v1.WaitLevel; revocations only */
-    int64_t wait_until_us; /* Deadline of the wait, in boot time. Also used by END_SESSION. */
-    bool open_ended;       /* The caller has set no deadline. */
-    uint8_t *cursor_buffer;        /* SCAN_LOCKS: the buffer that holds `after`. */
+    uint64_t barrier;       /* The barrier's id. A revocation sets it, and FOLLOW and BARRIER read it. */
+    uint64_t version;       /* CORE_FOLLOW: version of the last progress seen, or 0. */
+    uint32_t wait;          /* lapse.v1.WaitLevel; revocations only */
+    int64_t wait_until_us;  /* Deadline of the wait, in boot time. Also used by END_SESSION. */
+    bool open_ended;        /* The caller has set no deadline. */
+    uint8_t *cursor_buffer; /* SCAN_LOCKS: the buffer that holds `after`. */
     struct core_string
         *strings; /* Strings owned by the call. The filter, the query and other members point into them. */
 
@@ -192,22 +196,25 @@ struct core_call {
     struct buf response; /* GUARD_OPEN: a lapse.v1.Registered with the data for verifying the cluster's history. */
     uint64_t epoch, revision;
     int64_t time_ms;
-    /* clock_boot_us() at which the first of the caller's role grants expires, or 0 if it has none. */
+    /* clock_boot_us() at which the first of the grants that give the caller a role expires, or 0 if no grant gives it a
+     * role. */
     int64_t roles_until_us;
     uint32_t roles; /* The caller's roles. The next two members give the resources that an enforcer may guard. */
     bool guards_all;
-    struct buf guards; /* Space-separated patterns. Empty unless the role is limited to them. */
-    bool superseded;   /* GUARD_OPEN: `instance` is no longer registered, and another process has its id. */
-    bool registered;   /* GUARD_OPEN: `instance` is registered. */
-    bool more;         /* SCAN, SCAN_LOCKS: `cursor` or `after` was advanced, and more items follow. */
-    bool last; /* FOLLOW: `response` is the last message, and `error` is the final status, which may not be OK. */
+    /* Space-separated resource patterns that the caller may guard. Empty unless its enforcer role is limited to a
+     * scope. */
+    struct buf guards;
+    bool superseded; /* GUARD_OPEN: `instance` is no longer registered, and another process has its id. */
+    bool registered; /* GUARD_OPEN: `instance` is registered. */
+    bool more;       /* SCAN, SCAN_LOCKS: `cursor` or `after` was advanced, and more items follow. */
+    bool last;       /* FOLLOW: `response` is the last message, and `error` is the final status, which may not be OK. */
 
     /* Private to the core. */
     struct replica_write write;
     int64_t write_begun_us;
     struct replica_read read;
     struct paced_entry queued;
-    bool repeated;           /* The outcome was replayed from an earlier call. */
+    bool repeated;           /* The call is a retry, and its outcome is the stored outcome of the first attempt. */
     struct tracked *tracked; /* The barrier that the call waits for, or NULL. */
     struct core_call *next_wait, *prev_wait;
     int64_t not_before_us; /* FOLLOW: earliest time of the next response. */
@@ -239,9 +246,10 @@ void core_call_free(struct core_call *call);
  * they are the subject, requester or responsible person, and the grants that overlap their scope. */
 bool core_call_sees_all(const struct core_call *call);
 bool core_call_may_see(const struct core_call *call, const struct grant *grant);
-/* Returns whether a watch receives a lock. `resource` is the target of a resource lock, and empty for a lock on a subject
- * or a login. Those concern every scope, because they also deny the requester or presenter of another subject's grant.
- * Only callers that may check the access of other principals receive locks. */
+/* Returns whether a watch receives a lock. `resource` is the target of a resource lock, and empty for a lock on a
+ * subject or a login. Locks on subjects and logins concern every scope, because they also deny access under another
+ * subject's grant if the locked principal requested that grant or is the client that uses it. Only callers that may
+ * check the access of other principals receive locks. */
 bool core_call_watches_lock(const struct core_call *call, struct slice resource);
 
 #endif

@@ -1,6 +1,6 @@
 /* Saves cluster time, relative to this machine's boot clock, in the file `clock`. A node that restarts within the same
  * boot resumes from there without using a wall clock, even if all nodes were down. After a reboot only REACHED is
- * meaningful: cluster time had reached that value, even if nothing was written to the log then.
+ * meaningful: it is a value that cluster time has reached, possibly later than the last entry in the log.
  *
  *   lapse clock 3 BOOT-ID ERA LOWER UPPER CEILING REACHED
  *
@@ -17,9 +17,11 @@
 #include "node/shared/side_file.h"
 
 #define FILE_BYTES_MAX 256
-/* Smaller changes are ignored, because the bounds move slightly with each frame. */
+/* The bounds of cluster time count as moved only if they have changed by more than this, because they change slightly
+ * with each frame. */
 #define MOVED_US 1000
-/* Interval between two writes if the bounds have moved, and if they have not. */
+/* Interval between two writes of the file: MOVED_EVERY_US if the bounds of cluster time have moved, and otherwise
+ * SAVE_EVERY_US. */
 #define MOVED_EVERY_US 1000000
 #define SAVE_EVERY_US 30000000
 
@@ -74,8 +76,8 @@ static bool is_due(const struct core_clock *clock, const struct clock_memory *no
     return now->era != saved->era || now_us - clock->saved_us >= (moved ? MOVED_EVERY_US : SAVE_EVERY_US);
 }
 
-/* Saves the clock if that is due. Only this process knows how much time the boot clock missed while the machine was
- * paused, so that time is added to the offsets. */
+/* Saves the bounds of cluster time if a write is due. Only this process knows how much time the boot clock missed while
+ * the machine was paused, so that time is added to the offsets. */
 void core_clock_housekeep(struct core *core)
 {
     struct core_clock *clock = core->clock;
@@ -99,8 +101,8 @@ void core_clock_housekeep(struct core *core)
     clock->saved_us = now_us;
 }
 
-/* A new leader has no time until its first entry is committed, and a follower has none until that leader has received a
- * message from it. The previous offset remains valid meanwhile. */
+/* A new leader has no cluster time until its first entry is committed, and a follower has none until that leader has
+ * received a message from the follower. The previous offset from the boot clock remains valid meanwhile. */
 void core_time_note(struct core *core, int64_t time_ms)
 {
     if (time_ms != 0)

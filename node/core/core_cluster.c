@@ -196,8 +196,8 @@ bool core_may_change_cluster(struct core_call *call)
     return call->error.code == LAPSE_OK;
 }
 
-/* Requires a standing operator. A node holds all state and may become the leader, even after the role of the operator
- * who added it has expired. */
+/* Requires an operator role that does not expire. An added node holds all state and may become the leader, even after a
+ * temporary role of the operator who added it has expired. */
 static bool may_change_members(struct core_call *call)
 {
     const struct store *store = core_call_store(call);
@@ -212,7 +212,7 @@ static bool may_change_members(struct core_call *call)
     return false;
 }
 
-/* `begun` is the replica's result. Its error message is already in call->error. */
+/* Responds to a membership change. `begun` is the replica's result, whose error message is already in call->error. */
 static void answer_change(struct core_call *call, lapse_result begun, const pb_msgdesc_t *type, const void *message)
 {
     if (lapse_is_ok(begun))

@@ -1,5 +1,6 @@
-/* Checks that the data directory is not a copy, and tracks its log's position, which is sent to the other nodes. How
- * they use it: raft/peers/directory_ids.h; why: docs/design/replication.md#lost-and-copied-data-directories. */
+/* Checks that the data directory is not a copy, and tracks its log's position, which is sent to the other nodes.
+ * raft/peers/directory_ids.h describes how they use the position, and
+ * docs/design/replication.md#lost-and-copied-data-directories explains why. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -7,8 +8,8 @@
 #include "node/core/core_internal.h"
 
 #define SEND_INTERVAL_MS 1000
-/* The positions that other nodes have reported are saved in `homes` at shutdown. This file preserves them across a
- * crash. */
+/* The log positions that other nodes have reported are saved in the file `homes` only at shutdown. This second file is
+ * written periodically, and preserves the positions across a crash. */
 #define LATEST "homes.latest"
 #define SAVE_MS 10000
 
@@ -37,7 +38,8 @@ lapse_result core_directory_begin(struct core *core, const struct log_state *sta
     core->directory.has_unsaved = true; /* Rewrite the file, which may be damaged or outdated. */
     bool has_files = core->directory_ids.own != 0;
     lapse_result result = directory_ids_save(&core->directory_ids, error);
-    /* A node must start on a full disk, so that revocations continue. The files from its last start are sufficient. */
+    /* A node must start on a full disk, so that revocations continue. If the files that identify the directory exist
+     * from the last start, a failure to rewrite them is ignored. */
     return has_files && result.code == LAPSE_RESOURCE_EXHAUSTED ? lapse_ok() : result;
 }
 
@@ -72,7 +74,7 @@ void core_directory_follow(void *arg, uint64_t id, const struct directory_claim 
     directory_ids_follow(&core->directory_ids, id, claim, clock_boot_ms());
 }
 
-/* The leader knows a node's exact position. The other nodes' information is up to a second old. */
+/* The leader has the exact log position of each node. The position that any other node has is up to a second old. */
 lapse_result core_directory_check(void *arg, uint64_t id, const struct directory_claim *claim,
                                   struct lapse_error *error)
 {

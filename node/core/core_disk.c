@@ -24,16 +24,19 @@ void core_disk_check(struct core *core)
         core_set_ready(core, false);
 }
 
-/* Most stalled disks eventually fail. The node must then exit, and the disk no longer blocks that. */
+/* Returns false after a fatal error. Most stalled disks eventually fail the write, after which the disk no longer
+ * blocks the node's shutdown. */
 bool core_is_disk_stalled(const struct core *core)
 {
     return core->disk_hangs && core->fatal.code == LAPSE_OK;
 }
 
-/* The condition flaps near the limit, so recovery is logged only after it has lasted this long. */
+/* A disk that is nearly full alternates between full and not full, so recovery is logged only after the disk has had
+ * free space for this time. */
 #define RECOVERY_DELAY_MS 30000
 
-/* Returns whether the condition has just started. `last_ms` is when it last held, or 0 if it has cleared. */
+/* Returns whether a condition (`is_so`) has just become true. `last_ms` is when it was last true, or 0 if it has
+ * cleared. */
 static bool has_started(int64_t *last_ms, bool is_so, int64_t now_ms)
 {
     bool has_changed = is_so && *last_ms == 0;

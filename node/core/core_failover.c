@@ -1,11 +1,12 @@
-/* Provides the facts from which the edges derive failover hints (node/edge/standby.c): which nodes are silent, and which
- * enforcement points a revocation waits for. */
+/* Provides the facts from which the edges derive failover hints (node/edge/standby.c): which nodes are silent (do not
+ * respond to the leader), and which enforcement points a revocation waits for. */
 #include <stdlib.h>
 
 #include "node/core/core_lease.h"
 #include "node/shared/metrics.h"
 
-/* Bounds on one request's work on the core loop. Points that are omitted move up as earlier barriers complete. */
+/* Limits on the points and barriers that one request examines on the core loop. Points beyond the limits are returned
+ * by later requests, as earlier barriers complete. */
 #define AWAITED_POINTS_MAX 4096u
 #define AWAITED_BARRIERS_MAX 256u
 
@@ -15,7 +16,8 @@ bool core_failover_publish(struct core *core)
     bool has_changed = false;
     const uint32_t n_silent = replica_silent_members(core->replica, ids);
     metric_set(METRIC_UNRESPONSIVE_NODES, n_silent);
-    /* A node without a lease could not serve the clients that it attracts. */
+    /* Report silent nodes only while this node holds a node lease. Without one, it could not serve the clients that
+     * would move here. */
     const bool is_serving = n_silent > 0 && core_lease_is_held(core);
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
         const uint64_t id = is_serving ? ids[i] : 0;

@@ -1,5 +1,5 @@
-/* Checks whether a name matches anything known, and suggests similar names. This serves commands that would otherwise
- * succeed without an effect. */
+/* Checks whether a name matches anything known, and suggests similar names. This detects a mistyped name in a command
+ * that would otherwise succeed without any effect. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -28,7 +28,8 @@ struct search {
     uint32_t n_near;
 };
 
-/* `shown` may be a pattern. It does not make each of the names that it covers known. */
+/* Returns whether the stored name `shown` matches the name that is searched for. `shown` may be a principal pattern,
+ * which does not count as a match for each name that it covers. */
 static bool is_match(const struct search *search, struct slice shown)
 {
     if (search->kind == LOCK_RESOURCE)
@@ -49,7 +50,7 @@ static void keep_near(struct search *search, const char *name, size_t distance)
     search->n_near += search->n_near < NEAR_MAX;
     memmove(&search->near[at + 1], &search->near[at], (search->n_near - at - 1) * sizeof search->near[0]);
     search->near[at].distance = distance;
-    /* It fitted in suggest_name. */
+    /* The copy cannot fail, because the name has already fitted into the buffer of suggest_name. */
     CHECK(slice_to_cstr(slice_str(name), search->near[at].name, sizeof search->near[at].name));
 }
 
@@ -99,8 +100,8 @@ void core_find(struct core_call *call)
     search.known = search.kind == LOCK_RESOURCE && slice_equal(search.name, slice_str("*"));
     store_each_name(core_call_store(call), search.kind, visit_name, &search);
     if (search.kind == LOCK_RESOURCE) {
-        /* A point's scope is usually wide, so it does not make the resources below it known. It matches only a name
-         * that covers a whole pattern. */
+        /* A point's scope is usually wide, so a resource does not count as known just because it is within a scope. A
+         * scope matches only a name that covers one of its patterns entirely. */
         struct point point;
         struct slice pattern;
         for (uint32_t i = 0; store_point_at(core_call_store(call), i, &point); i++)

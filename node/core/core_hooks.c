@@ -28,13 +28,13 @@
 #define BACKOFF_MS_MAX 60000
 /* Upper limit on the delay that a receiver may request with Retry-After. */
 #define RETRY_AFTER_MS_MAX (3600 * 1000)
-/* Pause between two messages to a chat. Slack accepts one message per second. The pause is longer while there are so
- * many events that a message only counts them. */
+/* Pause between two messages to a chat. Slack accepts one message per second. The pause is longer while events are so
+ * frequent that a message gives only their number. */
 #define CHAT_PAUSE_MS 1000
 #define CHAT_PAUSE_BUSY_MS 10000
 /* A failing delivery is logged on the first attempt, and then once per this many attempts. */
 #define LOG_EVERY 16u
-#define STALLS_PER_LOG_LINE 120u /* One minute at BACKOFF_MS_MIN. */
+#define STALLS_PER_LOG_LINE 120u /* At one retry per BACKOFF_MS_MIN, this is one log line per minute. */
 
 enum hook_stage { HOOK_IDLE, HOOK_QUERYING, HOOK_DELIVERING, HOOK_COMMITTING };
 
@@ -43,17 +43,20 @@ struct hook {
     const struct hook_options *options;
     struct hook_thread *thread; /* NULL until the first delivery. */
     enum hook_stage stage;
-    uint64_t start;    /* Start revision for a webhook without a committed cursor, or 0 if not set yet. */
-    uint64_t head;     /* The database's newest head. Heads are not delivered. */
+    uint64_t start; /* Start revision for a webhook without a committed cursor, or 0 if not set yet. */
+    /* Revision of the newest signed head that the audit query has returned. Signed heads are not delivered. */
+    uint64_t head;
     uint64_t taken;    /* This leader has delivered or skipped all revisions up to this one. */
     uint64_t asked;    /* Last revision that the batch covers. */
-    struct buf batch;  /* TailResponse messages, each as field 1. */
+    struct buf batch;  /* The audit records to deliver: a list of TailResponse messages, each encoded as field 1. */
     size_t at;         /* Read offset in `batch`. */
     bool has_advanced; /* An event was delivered or dropped since the last commit. */
     uint32_t failures;
     uint32_t stalls; /* Consecutive failed queries and commits. */
     int64_t not_before_ms;
-    uint64_t current; /* Revision in flight, with its time in `current_ms`. For a digest, its last event. */
+    /* Revision of the event being delivered, whose time is `current_ms`. For a chat message with several events, the
+     * revision of the last one. */
+    uint64_t current;
     int64_t current_ms;
     struct hook_digest digest;      /* Chat only: the events being collected or delivered. */
     uint64_t gather_until_revision; /* Chat only: last revision to collect, or 0 if not fixed yet. */
@@ -61,7 +64,8 @@ struct hook {
     struct audit_job job;
     struct hook_delivery delivery;
     struct replica_write write;
-    struct mail again; /* Resumes the webhook after a commit, on a new stack. */
+    /* Resumes the webhook after a commit. It is a mail so that the commit's callback returns first. */
+    struct mail again;
     bool comes_again;
 };
 
@@ -109,7 +113,7 @@ static void on_committed(struct replica_write *write, const struct store_outcome
     hook->stage = HOOK_IDLE;
     if (outcome->error.code == LAPSE_OK) {
         hook->stalls = 0;
-        /* The write may have completed synchronously, so the next one must not start on this stack. */
+        /* The write may have completed synchronously. Continue by mail, so that consecutive writes do not recurse. */
         if (!hook->comes_again && !hook->core->closing) {
             hook->comes_again = true;
             hook->again.run = on_again;
@@ -389,8 +393,8 @@ static void reset_hook(struct hook *hook)
     hook->failures = 0;
 }
 
-/* Commits the cursor if necessary, or queries the next batch. Events in a digest count as neither delivered nor
- * skipped. */
+/* Commits the cursor if necessary, or queries the next batch. Events that are collected for a chat message (`digest`)
+ * count as neither delivered nor skipped until it is sent. */
 static void finish_batch(struct hook *hook)
 {
     bool known = false;
@@ -428,7 +432,8 @@ static void step_hook(struct hook *hook)
             commit_delivered(hook);
         return;
     }
-    /* A cluster that is still closed after a restore, as in a rehearsal, must send no events. */
+    /* A restored cluster must send no events until an operator opens it, because the restore may be only a
+     * rehearsal. */
     if (!core_is_leader(hook->core) || store_is_closed(replica_store(hook->core->replica))) {
         reset_hook(hook);
         return;

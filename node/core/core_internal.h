@@ -15,13 +15,15 @@
 #include "raft/peers/directory_ids.h"
 #include "raft/peers/peers.h"
 
-/* A periodic linearizable read. Its success shows that the node is ready, and how fresh the event ring is. */
+/* A readiness check: a periodic linearizable read. Its success shows that the node is ready, and that the event ring
+ * had all committed events when the read started. */
 struct core_probe {
     struct replica_read read;
     int64_t started_ms; /* Boot time. */
     bool is_pending;
 };
-/* Maximum number of probes in flight. Probes overlap only if a read is slow, as it is between distant nodes. */
+/* Maximum number of readiness checks (periodic linearizable reads) in flight. Several are in flight only if a read is
+ * slow, as it is between distant nodes. */
 #define CORE_PROBES 8
 
 struct core {
@@ -41,23 +43,27 @@ struct core {
     struct replica *replica;
     uint64_t list_salt; /* Random. Distinguishes this process's page tokens from those of other nodes and runs. */
     struct peers *peers;
-    struct validity login_signer, login_shown; /* core_set_login_certificates */
+    /* Validity periods of the login port's signing certificate and server certificate. */
+    struct validity login_signer, login_shown;
     struct validity scim_shown;
     core_scim_clients_cb on_scim_clients; /* NULL if there is no SCIM port. */
     void *on_scim_clients_arg;
-    core_issuer_trial try_issuer; /* core_on_try_issuer */
+    core_issuer_trial try_issuer; /* The callback that core_on_try_issuer has set, or NULL. */
     void *try_issuer_arg;
     struct directory_ids directory_ids;
     struct {
         struct log_position position; /* Position of this node's log. */
-        bool has_unsent, has_unsaved; /* A new position of this node is unsent; a new position of a peer is unsaved. */
+        /* `has_unsent`: this node's new log position was not sent to the peers yet. `has_unsaved`: a peer's new log
+         * position was not saved yet. */
+        bool has_unsent, has_unsaved;
         int64_t sent_ms, saved_ms;
         struct side_file latest;
     } directory;                       /* core_directory.c */
     uint64_t dialled[2 * LIMIT_PEERS]; /* The configured peers: members, and other nodes that the replica accepts. */
     uint32_t n_dialled;
-    bool has_members;            /* The members have been reported since this process started. */
-    bool met_member, has_joined; /* core_join_housekeep */
+    bool has_members; /* The replica has reported the membership since this process started. */
+    /* State of core_join_housekeep: a known member has connected; the nodes in node.join were accepted. */
+    bool met_member, has_joined;
     /* core_removal.c: the nodes that have rejected this node as removed or too old. */
     uint64_t rejecting_nodes[LIMIT_PEERS];
     uint32_t n_rejecting_nodes;
@@ -68,9 +74,9 @@ struct core {
         pthread_mutex_t lock;
         _Atomic(uint64_t) revision;
         struct local_domain_set list;
-    } domains; /* Copy for other threads. See core_copy_local_domains. */
+    } domains; /* A copy of the list of local domains for other threads. See core_copy_local_domains. */
     struct {
-        uint64_t epoch, index; /* Of the configuration that was published last. */
+        uint64_t epoch, index; /* Epoch and log index of the Raft configuration that was published last. */
         bool is_current;       /* Cleared when a peer may have advertised another endpoint. */
         pthread_mutex_t lock;  /* Other threads hold it to read `published`. */
         _Atomic(uint64_t) version;
@@ -81,22 +87,25 @@ struct core {
         _Atomic(uint64_t) version;
     } silent; /* core_failover.c */
 
-    /* Runs last before the poll. It flushes the work of timers, arms `due` and completes the iteration. */
+    /* Runs just before the loop polls. It flushes the work of timers, starts the timer `due` and completes the
+     * iteration. */
     uv_prepare_t prepare;
     uv_check_t check;        /* Runs after the poll and flushes its inputs. */
-    uv_timer_t due;          /* replica_next_due_us */
-    uv_timer_t housekeeping; /* gauges, readiness, disk space */
+    uv_timer_t due;          /* Wakes the loop for its next timed work, such as replica_next_due_us. */
+    uv_timer_t housekeeping; /* Fires periodically to update the gauges and to check readiness and disk space. */
     struct loop_meter meter;
 
     struct {
         struct paced_queue calls;
-        uint64_t applied_index;   /* The applied index at the last check for writes. */
-        int64_t limited_until_us; /* Until this time, a principal's reads get only their share of the loop. */
-    } run_queue;                  /* run_queue.c: expensive reads */
+        uint64_t applied_index; /* The applied log index when the run queue last checked for write activity. */
+        /* Until this time, each principal's expensive reads are limited to a fixed share of the loop's time. */
+        int64_t limited_until_us;
+    } run_queue; /* run_queue.c: expensive reads */
 
-    struct core_audit *audit;       /* core_audit.c */
-    struct core_lease *lease;       /* core_lease.c */
-    bool leases_gave;               /* The leases have given the replica input that it has not flushed yet. */
+    struct core_audit *audit; /* core_audit.c */
+    struct core_lease *lease; /* core_lease.c */
+    /* The lease protocol has given the replica frames or commands that the replica has not flushed yet. */
+    bool leases_gave;
     struct core_barriers *barriers; /* core_barrier.c */
     struct {
         struct core_call *first;
@@ -121,16 +130,18 @@ struct core {
     uint64_t housekeeping_rounds;
     bool events_waiting; /* The ring has grown since the edges were last woken. */
     bool closing;
-    bool disk_hangs;          /* core_disk.c */
-    int64_t low_ms;           /* core_disk.c: when this node's disk was last found full, or 0 if it is not full. */
-    int64_t disks_full_ms;    /* The same for the disks of a majority of the nodes. */
+    bool disk_hangs; /* The log's disk is stalled (core_disk.c). */
+    int64_t low_ms;  /* core_disk.c: when this node's disk was last found full, or 0 if it is not full. */
+    /* When the disks of a majority of the nodes were last found full, or 0 if they are not full. */
+    int64_t disks_full_ms;
     struct lapse_error fatal; /* The fatal error. Its code is LAPSE_OK if there is none. */
 
     int64_t watchdog_us, watchdog_fed_us; /* The systemd watchdog. The interval is 0 if it is disabled. */
 
     struct core_probe probes[CORE_PROBES];
-    bool has_served;        /* A probe has succeeded since startup, so entries applied from now on are new. */
-    uint32_t silent_rounds; /* Housekeeping rounds since a probe last succeeded. */
+    /* A readiness check has succeeded since startup, so entries applied from now on are new rather than replayed. */
+    bool has_served;
+    uint32_t silent_rounds; /* Housekeeping rounds since a readiness check last succeeded. */
 
     struct core_call *transfer; /* The call that waits for a leadership transfer, or NULL. */
     int64_t transfer_until_ms;
@@ -177,7 +188,7 @@ void core_run_queue_end(struct core *core);
 /* core_directory.c: returns FAILED_PRECONDITION if the data directory is a copy. Call it before changing the
  * directory. */
 lapse_result core_directory_open(struct core *core, struct lapse_error *error) LAPSE_MUST_USE;
-/* Claims the directory for this node. `state` is the log as it was found at startup. */
+/* Records in the data directory that it belongs to this node. `state` is the log as it was found at startup. */
 lapse_result core_directory_begin(struct core *core, const struct log_state *state,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 void core_directory_housekeep(struct core *core);
@@ -185,8 +196,8 @@ void core_directory_housekeep(struct core *core);
 void core_join_housekeep(struct core *core);
 /* Records the log position that node `id` has reported. */
 void core_directory_follow(void *core, uint64_t id, const struct directory_claim *claim);
-/* Validates the directory that node `id` presents, by running directory_ids_check with this node's latest
- * information. */
+/* Validates the data directory's id and log position that node `id` presents when it connects. Runs directory_ids_check
+ * with this node's latest information. */
 lapse_result core_directory_check(void *core, uint64_t id, const struct directory_claim *claim,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Saves the directory state. Call it after the last write, while the disk is still open. */
@@ -199,7 +210,8 @@ bool core_is_among(const struct replica_member *members, uint32_t n, uint64_t id
 void core_remember_members(struct core *core, const struct replica_member *members, uint32_t n);
 /* Returns whether `id` is among the peers that this node dials (`dialled`). */
 bool core_was_dialled(const struct core *core, uint64_t id);
-/* Returns whether node `id` is a former member that used this data directory. A `directory_id` of 0 matches any. */
+/* Returns whether node `id` is a former member that used the data directory `directory_id`. A `directory_id` of 0
+ * matches any directory. */
 bool core_was_removed(const struct core *core, uint64_t id, uint64_t directory_id);
 /* Records that node `by` has rejected this node as removed or too old. Returns true, with the reason to stop in
  * `error`, once enough nodes have done so. */
@@ -212,11 +224,11 @@ void core_issuer_try(struct core_call *call);
 
 /* core_call.c: runs on the core loop when a call's mail arrives. */
 void core_call_run(struct mail *mail);
-/* Runs a queued call, as of `call->time_ms`. */
+/* Runs a queued call, with `call->time_ms` as the current cluster time. */
 void core_call_run_now(struct core_call *call);
-/* core_call_answer is the only function that returns a call to its edge. The next two fill in the response and then
- * call it. `encoded` is the encoder's result. Do not access the call afterwards, because another thread may have freed
- * it. */
+/* core_call_answer is the only function that returns a call to its edge. core_call_refuse and core_call_finish fill in
+ * the response and then call it. `encoded` is the encoder's result. Do not access the call afterwards, because another
+ * thread may have freed it. */
 void core_call_answer(struct core_call *call);
 void core_call_refuse(struct core_call *call, enum lapse_code code, const char *message);
 void core_call_finish(struct core_call *call, lapse_result encoded);
@@ -239,7 +251,8 @@ void core_call_write_as(struct core_call *call, struct slice principal);
 /* Returns the caller's roles in the store as it is now. */
 uint32_t core_call_roles(const struct core_call *call);
 void core_call_look_up_caller(struct core_call *call);
-/* Maximum size of one enforcer's patterns. In the worst case, every role binding applies to it. */
+/* Maximum total size of the resource patterns that one enforcer may guard. In the worst case, every role assignment
+ * applies to that enforcer. */
 #define CORE_GUARDS_BYTES_MAX ((size_t)LIMIT_ROLE_BINDINGS * (LIMIT_SCOPE + 1))
 
 /* core_points.c: registered points, their addresses, and the outcome of revocations. */
@@ -270,14 +283,15 @@ void core_objects_list(struct core_call *call);
 void core_cluster_status(struct core_call *call);
 /* Writes the client endpoint that this node advertises to its peers; "" if the system chooses the port. */
 void core_advertised_endpoint(const struct config *config, char endpoint[HOST_PORT_SIZE]);
-/* Returns the members' login ports at their client hosts, separated by commas. The call owns the string. */
+/* Returns the addresses of the members' login ports, separated by commas. Each address has the host of the member's
+ * client endpoint. The call owns the string. */
 struct slice core_list_login_addresses(struct core_call *call);
 /* Publishes the membership for the edges, if it has changed. */
 void core_membership_publish(struct core *core);
 void core_membership_list(struct core_call *call);
 
 /* --- core_failover.c --- */
-/* Publishes the silent nodes for other threads. Returns whether they have changed. */
+/* Publishes, for other threads, the nodes that do not respond to the leader. Returns whether that set has changed. */
 bool core_failover_publish(struct core *core);
 void core_failover_list_awaited(struct core_call *call);
 void core_find(struct core_call *call);

@@ -16,12 +16,12 @@
 struct core_lease {
     struct lease_node *node; /* NULL once closed. */
     struct lease_leader *leader;
-    uint64_t led_term;   /* The term that lease_leader has started, or 0 if this node is not the leader. */
-    bool ready;          /* The value last passed to lease_leader. */
+    uint64_t led_term;   /* The Raft term that lease_leader is leading, or 0 if this node is not the leader. */
+    bool ready;          /* The result of replica_is_ready that was last passed to lease_leader. */
     bool applied;        /* The store has changed since lease_node was last notified. */
     bool applied_leader; /* The store has changed since lease_leader was last notified. */
     bool gave;           /* The replica has received input since its last flush. */
-    int64_t held_us;     /* When this node last held a lease. */
+    int64_t held_us;     /* When this node last held a node lease. */
     bool is_loss_logged; /* The loss of the lease has been logged. */
 };
 
@@ -85,7 +85,7 @@ static int64_t read_clock(void *arg)
 static void io_admitted(void *arg, void *owner, uint64_t revision, bool again)
 {
     (void)arg;
-    (void)again; /* core_point.c tracks this itself. */
+    (void)again; /* core_point.c tracks by itself whether an admission is the stream's first. */
     core_point_on_admitted(owner, revision);
 }
 
@@ -202,7 +202,7 @@ bool core_lease_flush(struct core *core)
     struct core_lease *lease = core->lease;
     lease->gave = false;
     notify_node_applied(core);
-    /* Readiness can change without a command, because the first entry of a term contains none. */
+    /* The replica can become ready without applying a command, because the first entry of a term contains none. */
     bool ready = lease->led_term != 0 && replica_is_ready(core->replica);
     if (lease->applied_leader || ready != lease->ready) {
         lease->applied_leader = false;
@@ -253,8 +253,8 @@ static int64_t oldest_barrier_ms(const struct core *core)
     return now_ms - oldest.time_ms;
 }
 
-/* Delay before a missing lease is reported. Enforcement points keep working until their own leases expire, and an
- * election takes no longer. */
+/* Delay before the loss of the node lease is logged. A brief loss is harmless, because enforcement points keep working
+ * until their own leases expire, and an election is expected to complete by then. */
 #define LOSS_REPORT_DELAY_US (5 * 1000 * 1000ll)
 
 static const char *const loss_reasons[] = {

@@ -6,7 +6,8 @@
 #include "proto/lapse/v1/enforcement.pb.h"
 #include "proto/lapse/v1/grants.pb.h"
 
-/* The same limit as for a slice of grants. One more lock always fits into the response. */
+/* Maximum size of a slice of locks, which equals the limit for a slice of grants. The response buffer always has space
+ * for one lock beyond this size. */
 #define SLICE_BYTES_MAX (64u * 1024)
 /* Maximum number of locks that one slice visits, whether or not the caller receives them. */
 #define SLICE_LOCKS_MAX 2048u
@@ -14,7 +15,8 @@
 _Static_assert(lapse_v1_SubscribeResponse_snapshot_lock_tag == lapse_v1_WatchResponse_snapshot_lock_tag,
                "one encoding serves enforcement points and watches");
 
-/* Returns whether the caller's snapshot includes the lock. A lock on an enforcement point denies no query. */
+/* Returns whether the caller's snapshot includes the lock. A lock on an enforcement point is omitted, because no access
+ * check uses it. */
 static bool is_in_snapshot(const struct core_call *call, const struct object *object)
 {
     struct lock lock = {0};
@@ -54,7 +56,8 @@ void core_locks_scan(struct core_call *call)
         if (is_in_snapshot(call, object))
             result = add_lock(call, object);
         /* Store the cursor in the call's own buffer, overwriting the previous one. */
-        uint8_t *at = call->scan.cursor_buffer != NULL ? call->scan.cursor_buffer : core_call_alloc(call, LIMIT_OBJECT_NAME);
+        uint8_t *at =
+            call->scan.cursor_buffer != NULL ? call->scan.cursor_buffer : core_call_alloc(call, LIMIT_OBJECT_NAME);
         CHECK(object->name.len <= LIMIT_OBJECT_NAME);
         memcpy(at, object->name.data, object->name.len);
         call->scan.cursor_buffer = at;

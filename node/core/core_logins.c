@@ -38,8 +38,8 @@ void core_login_find(struct core_call *call)
 
 /* --- Names that already have roles -------------------------------------------------------------------------------- */
 
-/* Returns the roles that a workload would obtain through a part of its name that the token chose. Anyone who may name a
- * repository or a service account controls that part, and must not get such roles. */
+/* Returns the roles that a workload would obtain only through the part of its name that comes from its token's claims.
+ * Any user who may name a repository or a service account controls that part, so these roles must not be given. */
 static uint32_t roles_of_claimed_name(const struct core_call *call, struct slice subject)
 {
     if (principal_is_person(subject))
@@ -54,7 +54,7 @@ static void refuse_name(struct core_call *call, const struct login *login, uint3
         if ((roles & role) != 0)
             (void)snprintf(names + strlen(names), sizeof names - strlen(names), "%s%s", names[0] == '\0' ? "" : ", ",
                            role_name(role));
-    /* `lapse why` finds the refusal by this name. */
+    /* Record the refusal under the login's subject, by which `lapse why` finds it. */
     CHECK(slice_to_cstr(login->subject, call->principal, sizeof call->principal));
     (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED,
                      "login refused: %.100s has roles (%s), but part of that name comes from token claims. An operator "
@@ -114,9 +114,9 @@ static struct slice *groups_of(struct slice joined, uint32_t *n)
     return groups;
 }
 
-/* Selects all groups that a role, a rule or an eligibility refers to, and others up to the limit. This node makes the
- * selection, and all nodes read it from the command. Returns false if the referenced groups do not fit, because
- * omitting one could bypass a deny rule. */
+/* Selects the groups to store with a login: all groups that a role, a rule or an eligibility refers to, and then other
+ * groups up to the limit. This node makes the selection, and all nodes read it from the command. Returns false if the
+ * referenced groups do not fit, because omitting one could bypass a deny rule. */
 static bool choose_groups(const struct core_call *call, struct login *login)
 {
     uint32_t n, n_named = 0;
@@ -255,7 +255,7 @@ void core_issuer_tried(struct core_call *call, const char *fault)
 }
 
 /* Returns whether an issuer of this name exists with a different URL. A node finds the client secret by the issuer's
- * name, so a test could otherwise send the secret to another address without a trace. */
+ * name, so testing a changed URL would send the secret to that address without leaving an audit record. */
 static bool has_another_url(const struct store *store, const struct issuer *issuer)
 {
     struct issuer *in_place;

@@ -6,13 +6,14 @@
 #include "node/shared/metrics.h"
 
 #define MIB (1024ull * 1024)
-/* The reserve R, the log's tail, the events for subscribers and the audit's caches may each take 1/PART of the
- * limit. */
+/* The memory reserve (R in core_memory.h), the cached log entries, the events for subscribers and the audit's caches
+ * may each take 1/PART of the node's memory limit. */
 #define PART 8u
 #define RESERVE_MAX (128 * MIB)
-/* Trimming takes a few milliseconds per 100 MiB. */
+/* Minimum interval between two returns of free memory to the system, which take a few milliseconds per 100 MiB. */
 #define TRIM_EVERY_MS 5000
-/* The condition flaps near the limit, so recovery is logged only after it has lasted this long. */
+/* Near the limit, a memory shortage starts and stops repeatedly, so recovery is logged only after memory has been
+ * sufficient for this time. */
 #define ENOUGH_MS 30000
 
 static uint64_t at_most(uint64_t value, uint64_t max)

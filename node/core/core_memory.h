@@ -20,14 +20,15 @@ struct core_memory {
     struct memory_use use; /* Result of the last check. */
     uint64_t process;      /* memory_of_process at the last check. */
     enum replica_memory state;
-    uint64_t short_node; /* The node whose shortage was logged, or 0. */
+    uint64_t short_node; /* The node whose memory shortage was last logged, or 0. */
     int64_t short_ms;    /* When a node was last short of memory. */
     int64_t trimmed_ms;
 };
 
 /* Shrinks the queues that would take too much of a small node's memory. core_open calls it first. */
 void core_memory_open(struct core *core);
-/* Returns the maximum size of one such queue, which is an eighth of the node's memory limit. */
+/* Returns the maximum size of each of the node's large queues and caches, which is an eighth of the node's memory
+ * limit. */
 uint64_t core_memory_part(const struct core *core);
 /* Updates the memory state. Called every 100 ms, with `closely` set once a second. */
 void core_memory_update(struct core *core, uint64_t store_bytes, bool closely);

@@ -1,5 +1,5 @@
 /* Lists governance objects, such as policies, locks, eligibilities, campaigns and reviews, in pages sorted by name. The
- * objects are stored as the encoded messages that a list consists of. */
+ * store holds each object as an encoded message, which is copied into the response. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -116,7 +116,7 @@ static bool list_own(struct core_call *call)
     return true;
 }
 
-/* Writes the settings in the field that holds the objects of a list. */
+/* Writes the lifecycle settings into the response, in the field that otherwise holds the listed objects. */
 static lapse_result add_lifecycle(struct core_call *call)
 {
     const struct lifecycle_settings settings = store_lifecycle(core_call_store(call));

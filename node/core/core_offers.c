@@ -1,4 +1,5 @@
-/* Calls about the access that the caller can request. The store decides which offers the caller may see. */
+/* Calls about offers, which describe the access that the caller can request. The store decides which offers the caller
+ * may see. */
 #include <inttypes.h>
 #include <stdio.h>
 

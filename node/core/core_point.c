@@ -39,7 +39,7 @@ struct core_point {
     bool waits; /* The point is in the waiting list, because the store has not applied revision `admitted` yet. */
     struct core_point *next_waiting, **link_waiting;
     uint64_t admitted;
-    bool was_admitted; /* An admission was sent, so the next one has `again` set. */
+    bool was_admitted; /* The edge was already notified of an admission, so the next notification has `again` set. */
 };
 
 /* --- Lists on the core loop --------------------------------------------------------------------------------------- */
@@ -117,7 +117,8 @@ void core_point_on_admitted(struct core_point *point, uint64_t revision)
     }
 }
 
-/* The list is short. It holds only the points that were admitted while this node lagged behind the leader. */
+/* The waiting list is short, because it holds only the points that were admitted while this node lagged behind the
+ * leader. */
 void core_points_applied(struct core *core)
 {
     struct core_point *point = core->points.waiting;
@@ -187,7 +188,7 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
     return NULL;
 }
 
-/* Frees the point. This is its last mail, so all earlier mails to the edge have run. */
+/* Frees the point. close_mail is the point's last mail, so all earlier mails to the edge have run. */
 static void run_closed(struct mail *mail)
 {
     free(CONTAINER_OF(mail, struct core_point, close_mail));
@@ -240,8 +241,9 @@ static void run_point_message(struct mail *mail)
     struct lease_node *node = core_lease_node(queued->point->core); /* This may close the stream. */
     struct lease_stream *stream = queued->point->stream;
     if (stream != NULL && notice->type == POINT_PING) {
-        /* The bound of cluster time is read after the ping was sent, which is all that the point relies on. A stream
-         * gets no renewal while it waits for the revision at which it was admitted. */
+        /* The pong's upper bound of cluster time is read after the point sent its ping, which is the only ordering that
+         * the point relies on. A stream gets no renewal until the store has applied the revision at which the stream
+         * was admitted. */
         struct core_point *point = queued->point;
         queued->pong.ttl_ms = point->waits ? 0 : lease_node_renew(node, point->stream, clock_boot_us());
         queued->pong.time_us = core_lease_time_us(point->core);

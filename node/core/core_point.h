@@ -33,8 +33,8 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
                                    const struct core_point_handler *handler, void *owner);
 
 /* Renews the point's lease on the edge, in response to a ping (renewal_gate.h). If it returns no renewal, forward the
- * ping to the core. It returns none while an earlier message is in flight, because a pong confirms to the point that
- * everything before its ping has been processed. */
+ * ping to the core. This function returns no renewal while an earlier message is in flight, because a pong confirms to
+ * the point that everything before its ping has been processed. */
 struct renewal core_point_renew(struct core_point *point);
 
 enum core_point_notice_type { POINT_PING, POINT_ACK, POINT_DEREGISTER };

@@ -92,7 +92,7 @@ static bool add_summary_to(struct core_page *page, uint32_t field, const struct 
 struct exposure_page {
     struct core_page page;
     struct slice cursor;    /* Cursor of the last exposure, if the page is full. */
-    struct slice principal; /* If not empty, only this principal's exposures are listed. */
+    struct slice principal; /* If not empty, only the exposures of this principal's points are listed. */
     bool is_restricted;     /* The caller may see only the grant in the selector. */
 };
 
@@ -114,9 +114,11 @@ void core_exposures_list(struct core_call *call)
 {
     struct position position = core_call_position(call);
     const bool sees_all = (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0;
-    /* A selector for a grant or a person would reveal their relations to an enforcer. */
+    /* An enforcer may select exposures only by resource. A selector for a grant or a person would reveal which grants
+     * and people are related. */
     const bool sees_own = (call->roles & ROLE_ENFORCER) != 0 && call->scan.filter.resource.len > 0;
-    /* The evidence of a grant needs its exposures. Its reader gets the summaries that GetBarrier also returns. */
+    /* The evidence of a grant includes its exposures, so a caller that may see the grant gets their summaries, as it
+     * does from GetBarrier. */
     struct grant grant;
     const bool sees_grant = !sees_all && (call->roles & ROLE_ENFORCER) == 0 &&
                             store_get(core_call_store(call), call->grant, &grant) && core_call_may_see(call, &grant);
@@ -191,7 +193,7 @@ void core_points_find(struct core_call *call)
 
 /* --- Barriers ----------------------------------------------------------------------------------------------------- */
 
-/* Collects at most one page of receipts for the response. The others are only counted. */
+/* Collects at most one page of receipts for the response. Further receipts are only counted. */
 struct receipts {
     struct core_call *call;
     bool enforced; /* Selects the ENFORCED receipts if true, and all others if false. */
@@ -219,9 +221,9 @@ static void add_receipt(void *arg, const struct receipt *receipt, struct slice p
         add_message(receipts, &message);
 }
 
-/* Returns the time until the point's last lease renewal expires. Returns 0 if it should have expired, although a new
- * leader may have to wait longer. The exact value, which only the leader has (lease_table.c), is never greater while
- * that leader stays in office. */
+/* Returns an upper bound of the time until the point's last lease renewal expires. Returns 0 if the lease should have
+ * expired, although a new leader may have to wait longer. Only the leader has the exact value (lease_table.c), which
+ * does not exceed this bound unless the leader changes. */
 static uint32_t left_ms_of(const struct core_call *call, const struct barrier *barrier, const struct point *point)
 {
     int64_t wait_us =

@@ -120,7 +120,8 @@ void core_refusals_call(struct core_call *call)
 {
     struct command command = {0};
     enum lapse_code code = call->error.code;
-    /* CORE_CALLER runs for each connection, and its refusal adds nothing to that of the call that follows. */
+    /* Skip CORE_CALLER, the role lookup that runs for each connection. If it is refused, the client's next call is
+     * refused too, and that refusal is recorded. */
     if (call->core->refusals == NULL || !refuses_requests(code) || call->op == CORE_CALLER)
         return;
     if (call->op == CORE_WRITE)

@@ -1,9 +1,10 @@
-/* Tracks which nodes were removed from the cluster, and whether this node was removed or is too old for it.
+/* Tracks which nodes were removed from the cluster, and whether this node was removed or runs a release that is too old
+ * for the cluster.
  *
- * A node cannot learn of its removal from its own log, because the others disconnect at once. When it reconnects, they
- * report the removal, since they remember the data directories of former members. The node acts only on reports from a
- * majority of the other voters that it knows, as many as are needed to commit its removal. A single voter may lag, lie
- * or be down. */
+ * A node cannot learn of its removal from its own log, because the others disconnect at once. When the removed node
+ * reconnects, the other nodes report the removal, because they keep the ids of the data directories of former members.
+ * The node acts only on reports from a majority of the other voters that it knows, as many as are needed to commit its
+ * removal. A single voter may lag, lie or be down. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -29,13 +30,13 @@ bool core_was_dialled(const struct core *core, uint64_t id)
 void core_remember_members(struct core *core, const struct replica_member *members, uint32_t n)
 {
     struct directory_ids *ids = &core->directory_ids;
-    /* A node that is added again may have a different directory. Skip this at startup, when all members are new to this
-     * process but none was just added. */
+    /* Discard the directory id of a newly added member, because a node that is added again may have a different data
+     * directory. Skip this at startup, when all members are new to this process but none was just added. */
     for (uint32_t i = 0; i < n && core->has_members; i++)
         if (!core_was_dialled(core, members[i].id))
             directory_ids_forget(&core->directory_ids, members[i].id);
     core->has_members = true;
-    /* Remember former members only as long as all current members still fit. */
+    /* Discard the directory ids of former members until the table has space for all current members. */
     for (uint32_t i = 0; i < ids->n && ids->n + n > LIMIT_PEERS;) {
         if (core_is_among(members, n, ids->known[i].node))
             i++;

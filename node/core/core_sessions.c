@@ -16,8 +16,8 @@
 #include "proto/model.h"
 #include "store/exposures.h"
 
-/* Maximum number of sessions scanned for one page. For every few hundred, the store scans all sessions of their
- * point. */
+/* Maximum number of sessions scanned for one page. The limit is low because, to return a few hundred sessions, the
+ * store scans all sessions of their point. */
 #define SCAN_MAX 512u
 /* A page token identifies the last session scanned: the revision of its point in hexadecimal, then its id, formatted
  * like a grant id. */
@@ -72,7 +72,8 @@ static void stop_waiting(struct core_call *call)
     core->endings.n--;
 }
 
-/* `detail` explains an outcome other than OUTCOME_ENFORCED. Such an outcome is an error unless the caller requested it. */
+/* `detail` explains an outcome other than OUTCOME_ENFORCED. Those outcomes are returned as errors, unless the caller
+ * has set `returns_outcome`. */
 static void answer_outcome(struct core_call *call, enum outcome outcome, const char *detail)
 {
     struct position position = core_call_position(call);

@@ -78,8 +78,8 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
     return result;
 }
 
-/* Starts the response. The nodes and points that block the upgrade are appended to it. After the command there are
- * none. */
+/* Starts the response. The nodes and points that block the upgrade are appended to it. Once the level has been raised,
+ * nothing is appended. */
 static lapse_result begin_answer(struct core_call *call)
 {
     return PROTO_ENCODE(&call->response, upgrade_response, .level = store_level(core_call_store(call)),
@@ -117,7 +117,8 @@ void core_upgrade(struct core_call *call)
     } else {
         call->core->raising++;
         core_upgrade_check(call->core);
-        /* Only this node has verified that the others support the level, so the write must not be forwarded. */
+        /* Only this node has verified that the others support the level, so the write must not be forwarded to a new
+         * leader. */
         call->write = (struct replica_write){.done = on_raised, .owner = call, .leader_only = true};
         replica_write_encoded(call->core->replica, &call->write, buf_slice(&call->command), call->timeout_ms);
     }

@@ -16,13 +16,14 @@
 
 struct core_uses {
     struct use_ledger *ledger;
-    /* The batch that is not recorded yet, or empty. Retries use the same key, so that it is counted once. */
+    /* The batch of grant uses that is not committed yet, or empty. Retries use the same request key, so that the batch
+     * is counted once. */
     struct buf batch;
     struct request_key key;
     int64_t again_ms;
     struct replica_write write;
     bool is_writing, was_full, is_hurried;
-    int64_t stop_by_ms; /* 0 while uses are still accepted. */
+    int64_t stop_by_ms; /* Deadline for committing the last uses at shutdown, or 0 while uses are still accepted. */
 };
 
 static struct core_uses *uses_of(struct core *core)

@@ -5,13 +5,13 @@
 
 #include "node/core/core_call.h"
 
-/* Counts a check that `grant` has allowed, unless the check is only informational. Returns false if the node has
- * started to record its last uses, in which case it must not allow the access. */
+/* Counts a check that `grant` has allowed, unless the check is only informational. Returns false if the node is
+ * shutting down and no longer counts uses, in which case the caller must not allow the access. */
 bool core_uses_count(struct core_call *call, const struct grant *grant) LAPSE_MUST_USE;
 void core_uses_event(struct core *core, const struct store_event *event);
 void core_uses_housekeep(struct core *core);
-/* Makes all current and future uses due at once. Call it when the shutdown starts, while there may still be a
- * quorum. */
+/* Writes the pending counts of uses, and all later ones, without the usual batching delay. Call it when the shutdown
+ * starts, while there may still be a quorum. */
 void core_uses_flush_now(struct core *core);
 /* Stops accepting uses. Returns whether unrecorded uses remain that are worth waiting for. Call it after
  * core_uses_flush_now. */

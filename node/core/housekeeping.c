@@ -14,15 +14,17 @@
 #define HOUSEKEEPING_MS 100
 /* Number of housekeeping rounds between two full checks of free space and memory. */
 #define SPACE_ROUNDS 10
-/* A readiness probe fails if no quorum responds within PROBE_TIMEOUT_MS plus PROBE_TRIPS round trips. These are one to
- * the leader, one from the leader to a majority, one that was already in progress, and one for a retransmission. */
+/* A readiness check fails if no quorum responds within PROBE_TIMEOUT_MS plus PROBE_TRIPS round trips. The four round
+ * trips are one to the leader, one from the leader to a majority, one that was already in progress, and one for a
+ * retransmission. */
 #define PROBE_TIMEOUT_MS 1000
 #define PROBE_TRIPS 4
-/* The next probe starts when all pending probes are this old. Between distant nodes, two consecutive reads can take
- * longer than LIMIT_WATCH_LAG_MS. */
+/* The next readiness check starts when all pending checks have run for this time. The checks must overlap, because
+ * between distant nodes two consecutive reads can take longer than LIMIT_WATCH_LAG_MS. */
 #define PROBE_OVERLAP_MS 200
-/* Time for which calls wait for an election. Two unsuccessful candidates take at most four election timeouts. In
- * addition, each vote is written before it is cast, which can take a second on a busy disk. */
+/* Time without a quorum for which calls still wait for an election, instead of failing at once. Two unsuccessful
+ * candidates take at most four election timeouts. In addition, each vote is written to disk before it is cast, which
+ * can take a second on a busy disk. */
 #define ELECTIONS_MS(config) (4 * (config)->election_timeout_ms)
 #define SILENCE_MS_MIN 2000
 
@@ -69,7 +71,8 @@ static void check_quorum(struct core *core)
     core_sessions_refuse(core);
 }
 
-/* Returns an unused probe, or NULL if there is none or a pending probe is too recent. */
+/* Returns an unused slot for a readiness check. Returns NULL if there is none, or if a pending check started less than
+ * PROBE_OVERLAP_MS ago. */
 static struct core_probe *find_due_probe(struct core *core, int64_t now_ms)
 {
     struct core_probe *unused = NULL;
@@ -128,7 +131,8 @@ static void set_gauges(struct core *core)
     metric_set(METRIC_LIVE_GRANTS, (int64_t)counts.live);
     metric_set(METRIC_ENDED_GRANTS, (int64_t)counts.ended);
     metric_set(METRIC_STORE_BYTES, (int64_t)counts.bytes);
-    /* A node that has not served yet may still be reading its log. */
+    /* Report a missing policy only after the node has been ready once. Before that, it may still be replaying its
+     * log. */
     const bool no_policy = core->has_served && counts.objects[OBJECT_POLICY] == 0;
     if (no_policy && metric_get(METRIC_NO_POLICY) == 0)
         log_warn("no policy is in force: a single approver can grant any access for up to 30 days",
@@ -157,10 +161,11 @@ static void promote_newcomers(struct core *core)
     struct lapse_error error;
     uint32_t n = core_is_leader(core) ? replica_members(core->replica, &members) : 0;
     for (uint32_t i = 0; i < n; i++) {
-        /* No other node can be added or removed while one catches up, so a spare that isn't connected has to wait. */
+        /* No other node can be added or removed while a new node catches up, so do not start promoting a new node that
+         * is not connected. */
         if (members[i].role != REPLICA_SPARE || !peers_is_up(core->peers, members[i].id, true))
             continue;
-        /* The replica refuses this while a promotion is in progress. */
+        /* The replica refuses the promotion while another one is in progress. */
         if (lapse_is_ok(replica_promote(core->replica, members[i].id, &error)))
             log_info("a new node is catching up", LOG_U64("node", members[i].id));
         return;
@@ -175,7 +180,8 @@ static void on_housekeeping(uv_timer_t *timer)
         core->watchdog_fed_us = now_us;
         notify_watchdog();
     }
-    /* Leases and leadership have expired during a pause of the machine, as if only this process had been stopped. */
+    /* Report a pause of the machine, such as a VM migration. The paused time counts as elapsed, so leases and
+     * leadership expire as if only this process had been stopped. */
     int64_t new_pause_ms = clock_paused_news_ms();
     metric_set(METRIC_PAUSED_MS, clock_paused_us() / 1000);
     if (new_pause_ms > 0)

@@ -1,6 +1,6 @@
-/* A row holds a refusal's encoding without its times and count, which identifies equal refusals. The times and the
- * count are stored next to it. Rows are removed only in bulk, and the index is then rebuilt rather than updated in
- * place. */
+/* A row holds a refusal's encoding without its times and count, so equal refusals have equal bytes. The times and the
+ * count are separate members of the row. Rows are removed only in bulk, and the index is then rebuilt rather than
+ * updated in place. */
 #include "node/core/refusals.h"
 
 #include <stdlib.h>
@@ -9,15 +9,15 @@
 #include "node/limits.h"
 #include "proto/grant/hash.h"
 
-/* When the table is full, 1/PART_TO_DROP of it is evicted. The sorting takes 2 ms, amortized over 512 new refusals.
- * Counting a known refusal takes 50 ns. */
+/* When the table is full, 1/PART_TO_DROP of it is evicted. Sorting the rows for an eviction takes 2 ms, amortized over
+ * 512 new refusals. Counting a refusal that already has a row takes 50 ns. */
 #define PART_TO_DROP 8u
 
 struct row {
     uint8_t *bytes; /* NULL if the row is marked for removal. */
     uint32_t len;
     bool caller_has_no_role;
-    uint64_t hash, caller, subject; /* Hashes of the bytes and of the two names. */
+    uint64_t hash, caller, subject; /* Hashes of `bytes`, of the caller's name and of the subject's name. */
     int64_t first_ms, last_ms;
     uint64_t count;
 };
@@ -242,7 +242,7 @@ static struct refusal refusal_of(const struct row *row)
 {
     struct refusal refusal = {0};
     bool good = refusal_read(slice_of(row->bytes, row->len), &refusal);
-    CHECK(good); /* This file encoded the bytes. */
+    CHECK(good); /* Decoding cannot fail, because this module encoded the bytes. */
     refusal.first_ms = row->first_ms;
     refusal.last_ms = row->last_ms;
     refusal.count = row->count;

@@ -7,7 +7,8 @@
  *
  * A flood of identical refusals therefore costs one row, and a flood of distinct ones affects only its sender. Eviction
  * starts with the caller that has the most rows, then with that caller's subject that has the most, and then with the
- * least recent row. All callers without a role count as one caller, so together they fill only a single share. */
+ * least recent row. All callers without a role count as one caller, so together they cannot keep more rows than one
+ * caller with a role. */
 #ifndef LAPSE_NODE_CORE_REFUSALS_H
 #define LAPSE_NODE_CORE_REFUSALS_H
 
@@ -39,8 +40,8 @@ uint32_t refusals_find(const struct refusals *refusals, const struct refusals_qu
 
 /* Appends all rows as a lapse.v1.ExplainResponse that contains only refusals. */
 lapse_result refusals_save(const struct refusals *refusals, struct buf *out) LAPSE_MUST_USE;
-/* Loads the output of refusals_save. Returns false if the input is truncated or malformed. Refusals before that
- * position are still counted. */
+/* Loads the output of refusals_save. Returns false if the input is truncated or malformed. The refusals that precede
+ * the defect are still loaded. */
 bool refusals_load(struct refusals *refusals, struct slice bytes);
 
 #endif

@@ -1,20 +1,23 @@
 /* Schedules expensive reads: lists, searches and snapshots. A page of grants costs about a millisecond of the core's
- * loop, and hundreds of pages can be requested at once. A revocation needs several iterations of that loop on each
- * node, and would wait for the reads in every one of them.
+ * loop, and hundreds of pages can be requested at once. A revocation needs several iterations of the core loop on each
+ * node, and would wait for the reads in every iteration.
  *
  * The reads therefore wait in a paced queue, and an iteration runs only a few of them. Each principal's reads get a
- * fixed share of the loop's time. A principal that sends one read at a time may exceed it while there are no writes. */
+ * fixed share of the loop's time. A principal that sends one read at a time may exceed its share while there are no
+ * writes. */
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "node/shared/metrics.h"
 
-/* An iteration of the loop starts no further read after this time. */
+/* An iteration of the loop starts no further read once its reads have run for this time. */
 #define TURN_US 200
-/* Reads stay limited for this long after a write, which covers the time in which enforcement points confirm it. */
+/* Time after a write for which expensive reads stay limited to their share of the loop. It covers the time in which
+ * enforcement points confirm a revocation. */
 #define AFTER_WRITE_US (10 * 1000ll)
-/* One principal can use half of this, which is enough for a snapshot for each of its watches. */
+/* Maximum number of queued reads. One principal can use half of the queue, which is enough for one snapshot for each of
+ * its watches. */
 #define WAITING_MAX 32768u
 
 void core_run_queue_open(struct core *core)
@@ -53,7 +56,8 @@ int64_t core_run_queue_next_due_us(struct core *core)
     return is_busy ? min_i64(ready_us, core->run_queue.limited_until_us) : ready_us;
 }
 
-/* Snapshots for enforcers are not charged, because a revocation may be waiting for the enforcement point that loads one. */
+/* Snapshots for enforcers do not count against the principal's share of the loop, because a revocation may be waiting
+ * for the enforcement point that loads one. */
 static int64_t run_call(struct paced_entry *entry)
 {
     struct core_call *call = CONTAINER_OF(entry, struct core_call, queued);

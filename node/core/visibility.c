@@ -1,7 +1,8 @@
 /* The visibility rules, which are the same for Get, List, Check, snapshots and events.
  *
  * The caller's permissions are looked up in the store when a call runs, and are saved in the call, where its edge can
- * read them later. A watch filters each event with its last result, and repeats the call when roles have changed. */
+ * read them later. A watch filters each event with the saved permissions, and repeats the lookup when roles have
+ * changed. */
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/drift.h"
@@ -27,12 +28,13 @@ static void collect_guards(struct core_call *call)
         lapse_result added = buf_append(&call->guards, " ", call->guards.len > 0 ? 1 : 0);
         if (lapse_is_ok(added))
             added = buf_append(&call->guards, binding.scope.data, binding.scope.len);
-        CHECK(lapse_is_ok(added)); /* CORE_GUARDS_BYTES_MAX is the sum of all bindings */
+        CHECK(lapse_is_ok(added)); /* CORE_GUARDS_BYTES_MAX fits the scopes of all role assignments. */
     }
 }
 
 /* Returns the caller's current roles. The store's time is that of its last command, and the core's time is extrapolated
- * from its last iteration. If a role has a deadline, the time is therefore read from the replica (G3). */
+ * from its last iteration. Both may lag, so if a role has a deadline, cluster time is read from the replica (guarantee
+ * G3). */
 static uint32_t roles_now(const struct core_call *call, int64_t *until_us)
 {
     const struct store *store = core_call_store(call);

@@ -16,9 +16,9 @@
  *   |  operators  |  other roles  |      enforcers      |    first come, first served    |
  *     an eighth reserved for each   a quarter reserved               the rest
  *
- * A client that takes all free slots therefore leaves some for the others, so that revocations get through and
- * enforcement points can reconnect. One principal also cannot take all slots that remain for its kind: the fewer are
- * free, the fewer it may hold. A caller without a role gets no slot (net/tls/tls_pending.c). */
+ * A client that takes all free slots therefore leaves some for the other kinds of roles, so that revocations get
+ * through and enforcement points can reconnect. One principal also cannot take all slots that remain for its kind: its
+ * limit shrinks as the number of free slots shrinks. A caller without a role gets no slot (net/tls/tls_pending.c). */
 struct slot_pool {
     uint32_t max;
     uint32_t taken[SLOT_KINDS];
@@ -31,7 +31,7 @@ enum slot_kind slot_of_roles(uint32_t roles)
     return (roles & ROLE_OPERATOR) != 0 ? SLOT_OPERATOR : (roles & ROLE_ENFORCER) != 0 ? SLOT_ENFORCER : SLOT_OTHER;
 }
 
-/* Returns the number of slots that are still available to this kind. */
+/* Returns the number of slots that are still available to connections of kind `slot_kind`. */
 static uint32_t count_free_slots(const struct slot_pool *slot_pool, enum slot_kind slot_kind)
 {
     uint32_t used = 0; /* Includes the slots reserved for other kinds. */
@@ -54,7 +54,7 @@ struct bucket {
 struct admission_entry {
     char *principal; /* The key of the tree. */
     uint32_t connections;
-    uint32_t slot_pool; /* Number of these connections that hold a slot. */
+    uint32_t slot_pool; /* Number of this principal's connections that hold a slot. */
     uint32_t calls;
     uint64_t held;
     struct bucket requests, writes;
@@ -162,7 +162,8 @@ static lapse_result check_place(const struct admission *admission, const struct 
     return lapse_ok();
 }
 
-static void count_slot(struct admission *admission, struct admission_entry *entry, enum slot_kind slot_kind, uint32_t more)
+static void count_slot(struct admission *admission, struct admission_entry *entry, enum slot_kind slot_kind,
+                       uint32_t more)
 {
     if (slot_kind == SLOT_NONE)
         return;
@@ -213,7 +214,8 @@ void admission_leave(struct admission *admission, struct admission_entry *entry)
     unlock_admission(admission);
 }
 
-/* Adds `per_second` thousandths of a request per elapsed millisecond. The bucket holds one second's worth. */
+/* Adds `per_second` thousandths of a request per elapsed millisecond. The bucket holds at most `per_second`
+ * requests. */
 static void refill_bucket(struct bucket *bucket, uint32_t per_second, int64_t now_ms)
 {
     int64_t full = (int64_t)per_second * THOUSANDTHS, passed_ms = now_ms - bucket->filled_ms;

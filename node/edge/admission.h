@@ -20,10 +20,13 @@ struct admission_limits {
     uint32_t connections_max; /* For all principals with a role together. */
     uint32_t connections_per_principal;
     uint32_t calls_per_principal; /* Calls in flight, including watches. */
-    uint64_t held_max;            /* Bytes of large responses and of reports, for all principals together. */
+    /* Maximum bytes of memory reserved for large responses and for the reports of points, for all principals
+     * together. */
+    uint64_t held_max;
     uint64_t held_per_principal;
     uint32_t requests_per_second; /* Per principal. A burst of one second's worth is allowed. */
-    uint32_t writes_per_second;   /* Per principal, with the same burst. Excess writes are delayed. */
+    /* Per principal. A burst of one second's worth is allowed, and excess writes are delayed. */
+    uint32_t writes_per_second;
 };
 
 struct admission *admission_new(const struct admission_limits *limits);
@@ -56,7 +59,7 @@ void admission_end(struct admission *admission, struct admission_entry *entry);
 
 /* Reserves memory for a potentially large response before it is computed. Returns RESOURCE_EXHAUSTED if this principal,
  * or all principals together, have too many unread responses. Release the memory with admission_unhold, in parts if
- * necessary. That is allowed even after the principal's last connection has closed. */
+ * necessary. Releasing is allowed even after the principal's last connection has closed. */
 lapse_result admission_hold(struct admission *admission, struct admission_entry *entry, uint64_t bytes,
                             struct lapse_error *error) LAPSE_MUST_USE;
 void admission_unhold(struct admission *admission, struct admission_entry *entry, uint64_t bytes);

@@ -18,11 +18,12 @@
 #include "proto/api/reflection.h"
 
 #define EDGE_MAILBOX_MAX 65536u
-/* Time per tick for verifying certificates. Each takes 0.2 ms, so points would lose their leases if ten thousand were
- * verified at once. */
+/* Time per tick for verifying certificates. Each verification takes 0.2 ms, so points would lose their leases if ten
+ * thousand were verified at once. */
 #define VERIFY_NS (SUBSCRIPTION_TICK_MS * 1000000ull / 4)
 
-/* Time for the open calls of a connection whose certificate was signed by a removed node. */
+/* Time that open calls get to complete before their connection is closed, if a removed node signed its login
+ * certificate. */
 #define SIGNER_REMOVED_GRACE_MS 1000
 
 struct edge_connection *edge_connection_of(const struct grpc_call *call)
@@ -146,7 +147,8 @@ static bool is_signer_removed(struct edge *edge, const struct stream_peer *peer)
     return true;
 }
 
-/* A watch or a point's stream makes no further call, so its connection is closed when the membership changes. */
+/* Closes the connections whose login certificates were signed by a removed node. A watch or a point's stream makes no
+ * further call at which this could be checked, so the check runs when the membership changes. */
 static void close_logins_of_removed_signers(struct edge *edge)
 {
     core_membership_copy(edge->core, &edge->membership);
@@ -160,9 +162,9 @@ static void close_logins_of_removed_signers(struct edge *edge)
     }
 }
 
-/* Rejects new calls once a login's certificate has expired. Groups are only as fresh as the certificate, so a user who
- * never renews it must not keep them. Open calls continue until the login expires. The client is asked to reconnect,
- * which is transparent if it has a renewed certificate. */
+/* Rejects new calls once a login's certificate has expired. A user's groups are refreshed only when the certificate is
+ * renewed, so a user who never renews it must not keep using them. Open calls continue until the login expires. The
+ * client is asked to reconnect, which is transparent if it has a renewed certificate. */
 static lapse_result check_certificate(struct grpc_connection *grpc, const struct grpc_method *method,
                                       struct lapse_error *error)
 {
@@ -170,7 +172,7 @@ static lapse_result check_certificate(struct grpc_connection *grpc, const struct
     if (!peer->login) /* Most calls return here, without reading a clock. */
         return lapse_ok();
     struct edge_connection *connection = grpc_connection_owner(grpc);
-    /* The membership shows the client that it has to renew its certificate. */
+    /* ListMembers stays allowed, because the client detects from the membership that it must renew its certificate. */
     if (is_signer_removed(connection->edge, peer) && strcmp(method->path, "/lapse.v1.Cluster/ListMembers") != 0) {
         grpc_connection_shutdown(grpc, SIGNER_REMOVED_GRACE_MS);
         return lapse_fail(error, LAPSE_UNAVAILABLE,
@@ -186,8 +188,8 @@ static lapse_result check_certificate(struct grpc_connection *grpc, const struct
                       "the client certificate of this connection has expired: reconnect with a renewed certificate");
 }
 
-/* Returns whether a call of this method can occupy its HTTP/2 stream indefinitely while it only receives. A revocation
- * that reports its progress completes by itself, and must not be rejected because of watches. */
+/* Returns whether a call of this method can occupy its HTTP/2 stream indefinitely while it only receives.
+ * RevokeAndFollow does not count, because it completes by itself and must not be rejected by the limit on watches. */
 static bool is_watch(const struct grpc_method *method)
 {
     return method->server_streams && !method->client_streams &&
@@ -343,7 +345,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     edge->identity = tls_identity_ref(options->identity);
     TAILQ_INIT(&edge->placed);
     fair_queue_init(&edge->reports.line);
-    /* The node would not store more. */
+    /* Accept at most LIMIT_REFUSALS refusal reports per second from points, because the node's table holds no more. */
     h2_budget_init(&edge->refusals, LIMIT_REFUSALS, LIMIT_REFUSALS, clock_boot_ms());
     lapse_result result = tls_listen(loop, options->config->client.host, options->port, options->use, edge->identity,
                                      &tls, on_accept, edge, &edge->listener, error);
@@ -429,9 +431,9 @@ void edge_free(struct edge *edge)
 
 /* --- Call log ----------------------------------------------------------------------------------------------------- */
 
-/* Each call is logged in one line, with its change or the reason for its refusal. Other successful calls are logged at
- * debug level. The request_id links a line to the client's side, and the revision links it to the enforcement points'
- * side. */
+/* Each call is logged in one line, with the change that it wrote or the reason for its refusal. Other successful calls
+ * are logged at debug level. The request_id correlates a line with the client's log, and the revision correlates it
+ * with the logs of the enforcement points. */
 
 #define MINUTE_MS 60000
 

@@ -34,7 +34,8 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
                        struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t edge_port(const struct edge *edge);
 
-/* Notifies the edge of new events in the ring, or of a change of the silent nodes. Any thread. */
+/* Notifies the edge of new events in the ring, or of a change in the set of nodes that do not respond to the leader.
+ * Any thread. */
 void edge_wake(struct edge *edge);
 /* Returns the mailbox of the edge's loop. Any thread. */
 struct mailbox *edge_mailbox(struct edge *edge);
@@ -42,9 +43,9 @@ struct mailbox *edge_mailbox(struct edge *edge);
 /* Stops accepting connections, sends GOAWAY, and closes watches with UNAVAILABLE. Calls `drained` when the last
  * connection has closed. Call it on the edge's loop. */
 void edge_drain(struct edge *edge, uint32_t grace_ms, void (*drained)(void *arg), void *arg);
-/* Replaces the TLS identity, and closes the open connections that the new one rejects. Each is closed before its next
- * call, and all within about one second per thousand connections, however often this is called. Call it on the edge's
- * loop. */
+/* Replaces the TLS identity, and closes the open connections that the new one rejects. A rejected connection is closed
+ * before its next call. Checking all connections takes about one second per thousand, however often the identity is
+ * replaced. Call it on the edge's loop. */
 void edge_set_identity(struct edge *edge, struct tls_identity *identity);
 /* Closes the remaining handles. Call it after draining, when the core has completed all calls, and then call
  * edge_free. */

@@ -17,30 +17,35 @@ struct point_stream;
 
 /* The pending reports of all point streams of an edge (node/api/point_writes.c). */
 struct point_reports {
-    uint32_t n_submitted;         /* Number of reports at the core, at most LIMIT_EDGE_POINT_WRITES. */
-    struct fair_queue line; /* Streams that wait for a slot. A stream that gets one moves to the back. */
+    uint32_t n_submitted; /* Number of reports at the core, at most LIMIT_EDGE_POINT_WRITES. */
+    /* Point streams that wait until they may submit a report to the core. A stream that submits one moves to the
+     * back. */
+    struct fair_queue line;
 };
 
-/* Principals whose hashes are equal share a row. */
+/* Size of the table that limits the log lines about each principal's refused calls. Principals whose hashes are equal
+ * share a row. */
 #define REFUSALS_LOGGED_ROWS 256u
 struct refusals_logged {
     int64_t minute; /* Minute on the boot clock. */
-    uint32_t lines; /* Lines logged in that minute. */
+    uint32_t lines; /* Number of lines logged during `minute`. */
     uint32_t left_out;
 };
 
 struct edge_connection {
     struct edge *edge;
     struct grpc_connection *grpc;
-    struct admission_entry *entry; /* NULL until the handshake is complete. */
-    uint32_t verified;             /* The edge's `identities` when the certificate was last verified. */
-    uint32_t watches;              /* Open calls that count against LIMIT_WATCHES_PER_CONNECTION. */
-    bool has_standby;              /* A Cluster.Standby call is open. */
+    /* The principal's entry in the admission table. NULL until the handshake is complete. */
+    struct admission_entry *entry;
+    uint32_t verified; /* The value of the edge's counter `identities` when the certificate was last verified. */
+    uint32_t watches;  /* Open calls that count against LIMIT_WATCHES_PER_CONNECTION. */
+    bool has_standby;  /* A Cluster.Standby call is open. */
     /* edge_slots.c */
     enum slot_kind slot_kind;
     struct core_call *role_lookup; /* The pending lookup of the principal's roles, or NULL. */
     int64_t requested_ms;
-    TAILQ_ENTRY(edge_connection) placed; /* Linked while the connection holds a slot. */
+    /* Entry in the edge's list `placed`, while the connection holds a slot (admission.h). */
+    TAILQ_ENTRY(edge_connection) placed;
     /* The principal, canonicalized with the local domains of revision `names`. Empty until it is computed. */
     char principal[LIMIT_PRINCIPAL + 1];
     uint64_t names;
@@ -55,9 +60,11 @@ struct edge {
     struct core *core;
     struct admission *admission;
     struct tls_identity *identity;
-    uint32_t identities;                /* Number of times that `identity` was replaced. */
-    uint32_t pass;                      /* `identities` at the start of the latest verification pass. */
-    struct edge_connection *unverified; /* The next connection of that pass, or NULL if it is complete. */
+    uint32_t identities; /* Number of times that `identity` was replaced. */
+    /* The value of `identities` when the latest pass over the open connections started to verify their certificates. */
+    uint32_t pass;
+    /* The next connection whose certificate the current pass verifies, or NULL if the pass is complete. */
+    struct edge_connection *unverified;
     struct tls_listener *listener;
     struct mailbox mailbox;
     struct async_notify ring_wake;
@@ -73,9 +80,10 @@ struct edge {
     struct point_reports reports;
     struct h2_budget refusals; /* Rate limit on the refusals that all points report. */
     struct refusals_logged refusals_logged[REFUSALS_LOGGED_ROWS];
-    struct core_membership membership; /* A copy of the core's. */
-    uint64_t signers_version;          /* The membership against which all open logins were last checked. */
-    struct local_domain_set own;       /* A copy of the core's list of local domains. */
+    struct core_membership membership; /* This edge's copy of the cluster membership. */
+    /* Version of the membership against which the signers of all connected logins were last checked. */
+    uint64_t signers_version;
+    struct local_domain_set own; /* A copy of the core's list of local domains. */
     bool draining;
     bool listener_closed;
     void (*drained)(void *arg);
@@ -84,10 +92,11 @@ struct edge {
 
 /* Returns the connection of a call. */
 struct edge_connection *edge_connection_of(const struct grpc_call *call);
-/* Returns the core's timeout for this call in milliseconds: the time until its deadline, within the bounds above. */
+/* Returns the core's timeout for this call in milliseconds: the time until its deadline, at most LIMIT_CALL_MS, or
+ * CALL_TIMEOUT_MS_DEFAULT if it has no deadline. */
 int64_t edge_timeout_of(const struct grpc_call *call);
-/* Creates a core call on behalf of the gRPC call's caller. It refers to the list of local domains for canonicalizing
- * its names. */
+/* Creates a core call on behalf of the gRPC call's caller. The core call points to the edge's list of local domains,
+ * with which its names are canonicalized. */
 struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms);
 /* Returns a new random grant id. */
 struct grant_id edge_new_grant_id(const struct edge *edge);

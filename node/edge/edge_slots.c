@@ -16,7 +16,8 @@
 #define RECHECK_INTERVAL_MS 30000
 /* Minimum interval between two logged refusals. */
 #define LOG_INTERVAL_MS 1000
-/* At this rate, a full node with 16,000 connections is checked in thirteen seconds. */
+/* Number of connections whose roles are rechecked per tick. At this rate, a node with 16,000 connections is checked in
+ * thirteen seconds. */
 #define CHECKS_PER_TICK 64u
 
 void edge_log_refused_connection(struct edge_connection *connection, const struct lapse_error *why)
@@ -64,7 +65,8 @@ static void assign_slot(struct edge_connection *connection, enum slot_kind wante
         tls_stream_welcome(grpc_connection_stream(connection->grpc));
         if (!had && connection->slot_kind == SLOT_ENFORCER && are_points_reconnecting(connection->edge))
             tls_listener_extend_burst(connection->edge->listener);
-        if (!peer->login) /* Login certificates expire daily, and users log in again. */
+        /* Skip the expiry warning for login certificates, because they are short-lived and users log in again. */
+        if (!peer->login)
             expiry_warn_if_near(EXPIRY_CLIENT, peer->principal, peer->validity);
     } else if (!lapse_is_ok(result)) {
         metric_add(METRIC_CONNECTIONS_REFUSED, 1);

@@ -1,6 +1,6 @@
-/* Hints are sent in rounds, which limit the rate at which clients move. A round first serves the enforcement points that
- * a revocation waits for, and then the clients that are not enforcement points. Other points receive no hint: their
- * leases outlast a short silence, and they leave the node by themselves after a long one. */
+/* Hints are sent in rounds, which limit the rate at which clients move. A round first serves the enforcement points
+ * that a revocation waits for, and then the clients that are not enforcement points. Other points receive no hint:
+ * their leases outlast a short outage of their node, and they reconnect elsewhere by themselves after a long outage. */
 #include "node/edge/standby.h"
 
 #include <stdlib.h>
@@ -62,7 +62,8 @@ static bool is_awaited(const struct standby *standby, struct slice awaited)
                                       sizeof standby->instance, random_id_compare) != NULL;
 }
 
-/* Sends at most `budget` hints, either to awaited points or to other clients. Returns the unused budget. */
+/* Sends at most `budget` hints, either to the points that a revocation waits for (`awaited`) or to the clients that are
+ * not points. Returns the unused budget. */
 static uint32_t send_hints(struct edge *edge, bool to_points, struct slice awaited, uint32_t budget)
 {
     const int64_t now_ms = clock_boot_ms();
@@ -105,7 +106,8 @@ static void on_awaited_answered(struct core_call *query)
     mailbox_answer(query->reply_to, &query->mail);
 }
 
-/* Requests the awaited points from the core. Returns false if the core's mailbox is full. */
+/* Requests from the core the list of points that open barriers wait for. Returns false if the core's mailbox is
+ * full. */
 static bool query_awaited(struct edge *edge, const struct standby *point)
 {
     struct core_call *query =
@@ -140,8 +142,8 @@ void standby_wake(struct edge *edge)
 
 /* --- Streams --- */
 
-/* Returns whether the connection may use the reserved half of the limit. If its roles are not known yet, standby_tick
- * checks it later. */
+/* Returns whether the connection may use the half of the standby connections that is reserved for operators and
+ * enforcers. If its roles are not known yet, standby_tick checks it later. */
 static bool may_use_reserve(const struct edge_connection *connection)
 {
     return connection->slot_kind == SLOT_NONE ? connection->role_lookup != NULL : connection->slot_kind != SLOT_OTHER;
@@ -198,7 +200,8 @@ static void on_request(struct grpc_call *call, struct slice bytes)
         grpc_call_finish(call, error.code, error.message);
         return;
     }
-    /* Otherwise one connection could use up the node's limit. */
+    /* Allow one Standby call per connection. Otherwise one connection could use up the node's limit on standby
+     * calls. */
     if (connection->has_standby) {
         grpc_call_finish(call, LAPSE_ALREADY_EXISTS,
                          "this connection is already on standby; cancel its Standby call first");

@@ -1,4 +1,5 @@
-/* Serves Cluster.Standby: sends failover hints to clients whose primary node is silent (docs/concepts/failover.md).
+/* Serves Cluster.Standby: sends failover hints to clients whose primary node is silent, that is, does not respond to
+ * the leader (docs/concepts/failover.md).
  *
  * All functions run on the edge's loop. */
 #ifndef LAPSE_NODE_EDGE_STANDBY_H
@@ -12,17 +13,19 @@
 struct edge;
 
 struct standby_table {
-    TAILQ_HEAD(, standby) streams; /* The stream whose capacity was checked longest ago comes first. */
+    /* The open Standby streams, in the order in which they were last checked against the node's spare capacity. */
+    TAILQ_HEAD(, standby) streams;
     uint32_t n_streams;
     uint64_t silence_version; /* The last value of core_silence_version that was handled. */
-    uv_timer_t round;         /* Runs while the primary node of any stream is silent. */
-    bool is_querying;         /* A CORE_AWAITED_POINTS request is in flight; its response continues the round. */
+    /* Starts the rounds of hints. Runs while the primary node of any stream does not respond to the leader. */
+    uv_timer_t round;
+    bool is_querying; /* A CORE_AWAITED_POINTS request is in flight; its response continues the round. */
 };
 
 extern const struct grpc_method standby_method;
 
 void standby_open(struct edge *edge);
-/* Starts a round of hints if the silent nodes have changed. */
+/* Starts a round of hints if the set of nodes that do not respond to the leader has changed. */
 void standby_wake(struct edge *edge);
 /* Closes streams if the node cannot serve, or needs their connections for other clients. Call it periodically. */
 void standby_tick(struct edge *edge);

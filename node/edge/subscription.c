@@ -118,7 +118,8 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
     uint64_t epoch = 0, oldest = 0;
     ring_bounds(core_ring(subscription->edge->core), &epoch, &oldest, &subscription->snapshot_revision);
     if (epoch != subscription->epoch)
-        subscription->sent_revision = 0; /* The history is a different one. */
+        /* The epoch has changed, so the revisions that were sent earlier belong to a different history. */
+        subscription->sent_revision = 0;
     subscription->epoch = epoch;
     subscription->stage = SUBSCRIPTION_SNAPSHOT;
     subscription->core_request->scan.cursor = 0;
@@ -174,8 +175,9 @@ static bool changes_roles(const struct subscription *subscription, const struct 
            type == STORE_EVENT_UNLOCKED || type == STORE_EVENT_DISABLED;
 }
 
-/* Sends the wanted events of a batch. Stops, and leaves the cursor there, when the connection is full or when roles
- * change. The visibility of later events then requires a new lookup. */
+/* Sends the wanted events of a batch. Stops, with the cursor at the last event handled, when the connection is full or
+ * when roles change. After a change of roles, the subscriber's permissions must be looked up again before later events
+ * are sent. */
 static void send_batch(struct subscription *subscription, struct ring_event **events, uint32_t n, uint64_t before)
 {
     uint32_t sent = 0;
@@ -206,7 +208,8 @@ static void stream_events(struct subscription *subscription)
     struct ring *ring = core_ring(subscription->edge->core);
     struct ring_event *events[PUMP_BATCH];
     uint32_t n = PUMP_BATCH;
-    if (subscription->core_request->roles_until_us != 0 && clock_boot_us() >= subscription->core_request->roles_until_us)
+    if (subscription->core_request->roles_until_us != 0 &&
+        clock_boot_us() >= subscription->core_request->roles_until_us)
         subscription->recheck = true;
     if (subscription->handler->is_point && ring_skip_for_points(ring, subscription->epoch, &subscription->revision))
         n = 0;
@@ -245,8 +248,9 @@ const char *subscription_resume(struct subscription *subscription)
     if (!same_epoch)
         return "the cluster has a different epoch: it was restored or reinitialized";
     /* A cursor must not be ahead of the revision that a quorum has confirmed. */
-    return subscription->revision >= oldest && subscription->revision <= subscription->core_request->revision ? NULL
-                                                                                                       : FELL_OFF;
+    return subscription->revision >= oldest && subscription->revision <= subscription->core_request->revision
+               ? NULL
+               : FELL_OFF;
 }
 
 void subscription_stream(struct subscription *subscription)
@@ -341,7 +345,8 @@ void subscription_closed(struct subscription *subscription)
 
 /* --- Scheduling --------------------------------------------------------------------------------------------------- */
 
-/* Returns the boot time from which the ring is too stale for this subscription, or INT64_MAX if it has no such time. */
+/* Returns the boot time from which this subscription must be closed because no quorum has confirmed the ring recently.
+ * Returns INT64_MAX if that limit does not apply to the subscription. */
 static int64_t stale_from_ms(const struct subscription *subscription, const struct subscription_progress *progress)
 {
     const bool is_open = subscription->stage == SUBSCRIPTION_SNAPSHOT || subscription->stage == SUBSCRIPTION_STREAMING;
@@ -355,7 +360,8 @@ void subscription_serve(struct subscription *subscription, const struct subscrip
         subscription_pump(subscription);
     if (progress->now_ms >= stale_from_ms(subscription, progress))
         subscription_end(subscription, LAPSE_UNAVAILABLE, STALE);
-    /* A subscription that is still writable after the pump has reached the end of the ring. */
+    /* A subscription that is still writable after subscription_pump has sent every event in the ring, so a progress
+     * mark may follow. */
     if (subscription->stage == SUBSCRIPTION_STREAMING && subscription->writable && !subscription->waits &&
         progress->now_ms - subscription->sent_ms >= subscription->progress_ms)
         subscription_mark(subscription, subscription->revision, proto_encode_watch_progress);

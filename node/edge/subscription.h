@@ -8,17 +8,19 @@
  *      +-------------------------------------------> SNAPSHOT: slice by slice -----------+
  *   any stage --> ENDED (subscription_end, or the stream is closed)
  *
- * A snapshot is taken in slices while the store continues to change. Its end mark carries the revision at which it
- * *started*, and the events after that revision follow from the ring. Thus nothing is missed and each event is sent
- * once. If a grant in the snapshot is already newer than an event, its own revision shows that.
+ * A snapshot is taken in slices while the store continues to change. Its final message (snapshot_end) carries the
+ * revision at which it *started*, and the events after that revision follow from the ring. Thus nothing is missed and
+ * each event is sent once. If a grant in the snapshot is already newer than an event, the subscriber can detect that
+ * from the grant's revision.
  *
  * No message is sent to a connection that is not writable. The subscription waits, and holds nothing but its cursor.
  *
- * The locks, which are few compared with the grants, follow the grants. A subscriber that receives them must ignore a
- * lock's event if it already has a newer state of that lock.
+ * In a snapshot, the locks are sent after the grants. A subscriber that receives them must ignore a lock's event if it
+ * already has a newer state of that lock.
  *
- * A watch has no lease, so its progress marks must prove freshness. It is closed with UNAVAILABLE when the ring has not
- * been confirmed (ring_confirm) for LIMIT_WATCH_LAG_MS, and gets a mark only when its cursor is at the end of the ring.
+ * A watch has no lease, so its progress marks (messages with only the current revision) must prove that it is up to
+ * date. A watch is closed with UNAVAILABLE when the ring has not been confirmed (ring_confirm) for LIMIT_WATCH_LAG_MS,
+ * and gets a mark only when its cursor is at the end of the ring.
  *
  * A service embeds a subscription and frees it in handler.free, which is called when the stream is closed and all
  * references are released. Everything runs on the edge's loop. */
@@ -60,22 +62,24 @@ enum subscription_stage { SUBSCRIPTION_OPENING, SUBSCRIPTION_SNAPSHOT, SUBSCRIPT
 struct subscription {
     const struct subscription_handler *handler;
     struct edge *edge;
-    struct grpc_call *grpc;  /* NULL once the stream is closed. */
+    struct grpc_call *grpc;         /* NULL once the stream is closed. */
     struct core_call *core_request; /* Holds the filter and the caller. It is reused for every call to the core. */
-    enum core_op opening_op; /* Submitted at the start, and again whenever roles have changed. */
-    bool waits;              /* `core_request` is at the core. */
+    enum core_op opening_op;        /* Submitted at the start, and again whenever roles have changed. */
+    bool waits;                     /* `core_request` was submitted to the core and has not completed. */
     struct admission_entry *entry;
     enum subscription_stage stage;
     bool writable;
     bool recheck;             /* Roles may have changed. */
     bool scans_locks;         /* SNAPSHOT: all grants have been sent. */
     uint64_t epoch, revision; /* The cursor. */
-    uint64_t sent_revision;   /* The highest revision that this stream has sent, as an event or a mark. */
+    uint64_t sent_revision;   /* The highest revision that this stream has sent, as an event or a progress mark. */
     uint64_t snapshot_revision;
     uint32_t progress_ms; /* Interval between progress marks. For a point, each event restarts it. */
-    int64_t since_us;     /* Start of STREAMING. Earlier events have waited for the subscriber. */
-    int64_t sent_ms;      /* When the current interval began. */
-    uint32_t holds;       /* Reference count: the stream, a call at the core, and the service's work in progress. */
+    /* When the stage STREAMING started. Events applied before that time were delayed by the subscriber rather than by
+     * this node. */
+    int64_t since_us;
+    int64_t sent_ms; /* When the current interval between two progress marks began. */
+    uint32_t holds;  /* Reference count: the stream, a call at the core, and the service's work in progress. */
     /* Owned by the edge's scheduler: */
     uint64_t queue_order;
     TAILQ_ENTRY(subscription) in_line, in_slot;
@@ -98,13 +102,15 @@ void subscription_stream(struct subscription *subscription);
 /* Sends a snapshot, and then the events after it. `reason` is NULL if the subscriber has no state yet. */
 void subscription_snapshot(struct subscription *subscription, const char *reason);
 
-/* Sends a mark, in order with the events, which states that all wanted events up to `revision` have been sent. */
+/* Sends a progress mark, in order with the events, which states that all wanted events up to `revision` have been
+ * sent. */
 void subscription_mark(struct subscription *subscription, uint64_t revision,
                        lapse_result (*encode)(const struct position *position, struct buf *out));
 /* Sends any other message, and frees `bytes`. `encoded` is the encoder's result. Use it only for small messages, which
  * always fit. */
 void subscription_send(struct subscription *subscription, lapse_result encoded, struct buf *bytes);
-/* The ring's position and the current time, shared by the subscriptions of one slice (subscription_scheduler.h). */
+/* The ring's position and the current time, read once for all subscriptions that the scheduler serves in one loop
+ * iteration (subscription_scheduler.h). */
 struct subscription_progress {
     uint64_t epoch, revision;
     int64_t confirmed_ms; /* Every event that was committed before this boot time is at or below `revision`. */

@@ -6,10 +6,10 @@
 #include "node/core/core_point.h"
 #include "node/edge/subscription.h"
 
-/* The budget of a slice, in units of bytes, which corresponds to 0.1 to 0.2 ms. Visiting a subscription or queueing a
- * message costs a few memory accesses. Sending the queue costs one system call, whether it holds one message or a
- * hundred. If that were charged per message, a subscriber that lags by many messages would use a whole slice, and the
- * others would lag in turn. */
+/* The budget of one slice (the scheduler's work in one loop iteration), in bytes of output. It corresponds to 0.1 to
+ * 0.2 ms. Visiting a subscription or queueing a message costs a few memory accesses. Sending a connection's queue costs
+ * one system call, whether it holds one message or a hundred. If the system call were charged per message, a subscriber
+ * that lags by many messages would use a whole slice, and the other subscribers would lag in turn. */
 #define SLICE_COST ((size_t)128 * 1024)
 #define SEND_COST ((size_t)4 * 1024)
 #define VISIT_COST ((size_t)256)
@@ -33,8 +33,8 @@ static void dequeue_subscription(struct subscription_scheduler *scheduler, struc
     TAILQ_REMOVE(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
 }
 
-/* Puts the subscription on the timer wheel, at most one rotation ahead. One that is due later is also visited in
- * between. */
+/* Puts the subscription on the timer wheel, at most one rotation ahead. A subscription that is due later is visited
+ * after one rotation and then scheduled again. */
 static void schedule_recheck(struct subscription_scheduler *scheduler, struct subscription *subscription,
                              int64_t now_ms)
 {
@@ -103,7 +103,8 @@ static void on_slice(uv_check_t *check)
     if (scheduler->wakes_core)
         core_points_wake(edge->core);
     scheduler->wakes_core = false;
-    progress.confirmed_ms = ring_confirmed_ms(core_ring(edge->core)); /* Must be read before the bounds. */
+    /* Read this before ring_bounds, so that the bounds include every event committed before this time. */
+    progress.confirmed_ms = ring_confirmed_ms(core_ring(edge->core));
     ring_bounds(core_ring(edge->core), &progress.epoch, &oldest, &progress.revision);
     scheduler->left = SLICE_COST;
     while (scheduler->left > 0 && (subscription = first_due(scheduler)) != NULL)
@@ -178,7 +179,8 @@ void subscription_scheduler_tick(struct subscription_scheduler *scheduler, int64
     struct subscription *subscription;
     while ((subscription = TAILQ_FIRST(slot)) != NULL) {
         TAILQ_REMOVE(slot, subscription, in_slot);
-        schedule_recheck(scheduler, subscription, now_ms); /* Its coming turn sets the next due time. */
+        /* The subscription is about to be served, which sets its next due time. */
+        schedule_recheck(scheduler, subscription, now_ms);
         if (subscription->due_ms <= now_ms && subscription->queue_order != 0) {
             dequeue_subscription(scheduler, subscription);
             TAILQ_INSERT_HEAD(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);

@@ -6,12 +6,14 @@
  *       ^                     ^
  *       the next slice        goal: all up to here are due, because the ring has grown since they were served
  *
- * Each loop iteration runs one slice. Its output is sent before the next slice, and between two slices the loop reads
- * requests and sends responses. Thus no request waits until thousands of subscribers are served, and a connection's
- * memory is still in the CPU cache when its bytes are encrypted.
+ * Each loop iteration runs one slice, which serves subscriptions until a fixed budget is used. A slice's output is sent
+ * before the next slice, and between two slices the loop reads requests and sends responses. Thus no request waits
+ * until thousands of subscribers are served, and a connection's memory is still in the CPU cache when its bytes are
+ * encrypted.
  *
- * If the ring grows during a round, the subscriptions that were already served become due again, but after the others.
- * No subscription is postponed, and one that is served late gets both events at once.
+ * If the ring grows before all due subscriptions have been served, the subscriptions that were already served become
+ * due again, but after the others. No waiting subscription loses its position, and one that is served late gets the
+ * earlier and the new events together.
  *
  * All functions run on the edge's loop. */
 #ifndef LAPSE_NODE_EDGE_SUBSCRIPTION_SCHEDULER_H
@@ -37,15 +39,15 @@ struct subscription_line {
 
 struct subscription_scheduler {
     struct subscription_line watches, points;
-    uint64_t last_queue_order;          /* Last `queue_order` assigned, across both queues. */
-    uint64_t news_for_points; /* ring_news_for_points when the points were last made due. */
+    uint64_t last_queue_order; /* Last `queue_order` assigned, across both queues. */
+    uint64_t news_for_points;  /* ring_news_for_points when the points were last made due. */
     /* A timer wheel with one slot per tick, for visiting each subscription independently of the ring. With thousands of
      * subscriptions, scanning a list or maintaining a heap of timers would cost more than sending their messages. */
     struct subscription_queue slots[SUBSCRIPTION_SLOTS];
     uint32_t slot;
     bool wakes_core;      /* The core must be woken before the next slice. */
-    size_t left;          /* Remaining budget of this slice. */
-    uint64_t ran_from_ns; /* Start of the current uninterrupted run. */
+    size_t left;          /* Remaining budget for serving subscriptions in this loop iteration, in bytes. */
+    uint64_t ran_from_ns; /* When the thread last started to run without yielding the CPU. */
     uv_check_t slice;     /* Active while a subscription is due. */
     uv_idle_t awake;      /* Active with `slice`. Keeps the loop from sleeping between two slices. */
 };

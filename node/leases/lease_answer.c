@@ -1,6 +1,6 @@
-/* Handles the leader's frames on a node. They may be delayed, duplicated and reordered. Therefore a node lease counts
- * from the ping that it answers, an admission applies only to the request that it names, and answers of an older
- * session are ignored. */
+/* Handles the leader's frames on a node. The frames may be delayed, duplicated and reordered. Therefore a node lease
+ * counts from the ping that it answers, an admission applies only to the request that it names, and answers that belong
+ * to an older report session (lease_report.c) are ignored. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>
@@ -32,12 +32,13 @@ static void handle_answer(struct lease_node *node, const struct lease_frame_answ
     int64_t sent_us = (int64_t)frame->sent_us;
     node->answered_us = now_us;
     node->lack = frame->lease ? LEASE_LOSS_DISTANCE : (enum lease_loss)frame->lack;
-    /* A longer lease is encoded as a lease for a later ping (lease_leader.c). */
+    /* The echoed ping time may be slightly in the future, because the leader encodes a longer node lease as a lease for
+     * a later ping (lease_leader.c). */
     bool is_possible = sent_us <= now_us + LEASE_NODE_FAR_US - LEASE_NODE_US;
     if (frame->lease && is_possible && sent_us + LEASE_NODE_US > node->lease_until_us)
         node->lease_until_us = sent_us + LEASE_NODE_US;
-    /* If the leader is far from this node or from the others, ping more often, so that the next lease arrives before
-     * this one expires. */
+    /* If the leader is far from this node or from the others, ping more often, so that the next node lease arrives
+     * before the current one expires. */
     node->ping_pause_us = node->lease_until_us < now_us + 2 * LEASE_PING_US ? LEASE_PING_FAR_US : LEASE_PING_US;
     handle_admissions(node, frame, now_us);
     struct slice list = frame->ends;

@@ -1,11 +1,12 @@
-/* Open barriers, and receipts that are not applied yet.
+/* Tracks, on the leader, the open barriers and the receipts that are not applied yet.
  *
  *   ack --> settle: a receipt for each barrier that waits for the point
  *           --> [ready] --proposed--> [in the log] --applied--> dropped here
  *
  * Normally every point acknowledges within milliseconds, and an acknowledgement costs only a check of the barriers that
- * it covers. The store is searched for missing points only if a barrier is still open after BARRIER_SCAN_AGE_US.
- * lease_decide.c then waits for those points. The store interprets each receipt and ignores redundant ones. */
+ * it covers. The store is searched for the points that have not acknowledged only if a barrier is still open after
+ * BARRIER_SCAN_AGE_US. lease_decide.c then waits for those points. The store interprets each receipt and ignores
+ * redundant ones. */
 #include "node/leases/lease_leader_internal.h"
 
 #include <stdlib.h>
@@ -53,7 +54,8 @@ static int by_revision(const void *a, const void *b)
     return x->revision < y->revision ? -1 : x->revision > y->revision;
 }
 
-/* Opens the barriers of completed bulk revocations, which get their revision only on completion. */
+/* Starts tracking the barriers of completed bulk revocations. Such a barrier gets the revision that points must confirm
+ * only when its bulk revocation completes. */
 static void open_bulk_revocations(struct lease_leader *leader, int64_t now_us)
 {
     struct barrier barrier;
@@ -82,7 +84,7 @@ static void open_new_barriers(struct lease_leader *leader, int64_t now_us)
         else if (leader->n_bulk_revocations < LIMIT_BULK_REVOCATIONS)
             leader->bulk_revocations[leader->n_bulk_revocations++] = barrier.id;
     }
-    /* The store lists them by id. */
+    /* Sort the new barriers by revision, because the store lists them by id. */
     if (leader->n_barriers - before > 1)
         qsort(leader->barriers + before, leader->n_barriers - before, sizeof *leader->barriers, by_revision);
 }
@@ -111,7 +113,8 @@ void lease_barriers_scan(struct lease_leader *leader, int64_t now_us)
         leader->seen_revision = store_revision(leader->store);
         open_new_barriers(leader, now_us);
     }
-    /* A receipt that leaves its barrier open emits no event, so the revision does not change. */
+    /* Check for applied receipts even if the store's revision is unchanged. A receipt that leaves its barrier open
+     * emits no event, and so does not change the revision. */
     drop_applied_receipts(leader);
 }
 
@@ -135,7 +138,8 @@ static bool is_waiting_for(const struct lease_leader *leader, const struct lease
     return store_barrier_waits_for(leader->store, barrier->id, point->link.id);
 }
 
-/* Returns the number of barriers at the start of the list that are old enough to be scanned. */
+/* Returns the number of barriers at the start of the list that are old enough to be scanned for the points that have
+ * not acknowledged. */
 static uint32_t count_old_barriers(const struct lease_leader *leader, int64_t now_us)
 {
     int64_t age_us = leader->points.n <= FEW_POINTS ? 0 : BARRIER_SCAN_AGE_US;
@@ -145,8 +149,9 @@ static uint32_t count_old_barriers(const struct lease_leader *leader, int64_t no
     return end;
 }
 
-/* Schedules a check of each point that a barrier waits for. The newest barrier is scanned first, because a lease that
- * expires for it expires for all. Returns false if work remains for the next step. */
+/* Schedules a check of each point that a barrier waits for. The newest barrier is scanned first, because once a point's
+ * lease has expired for that barrier, it has also expired for all older barriers. Returns false if work remains for the
+ * next step. */
 static bool find_missing(struct lease_leader *leader, int64_t now_us)
 {
     struct random_id instance;
@@ -228,7 +233,7 @@ static void add_receipt(struct lease_leader *leader, struct lease_barrier *barri
 void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t up_to, enum receipt_level level,
                   int64_t now_us)
 {
-    /* The barriers of revisions that are not applied yet are unknown. */
+    /* Limit `upto` to the applied revision, because the barriers of later revisions are not known yet. */
     if (up_to > leader->seen_revision)
         up_to = leader->seen_revision;
     if (up_to <= point->settled)
@@ -267,8 +272,9 @@ static int by_barrier(const void *a, const void *b)
     return random_id_compare(&x->instance, &y->instance);
 }
 
-/* Sorts mergeable receipts next to each other, because a point confirms several barriers at once. No receipt moves past
- * one of another level, because a point's first receipt takes effect. */
+/* Sorts the ENFORCED receipts so that those that can be merged are adjacent. They arrive interleaved, because a point
+ * confirms several barriers at once. No receipt moves past a receipt of another level, because only a point's first
+ * receipt for a barrier takes effect. */
 static void sort_enforced(struct lease_receipt *receipts, uint32_t n)
 {
     for (uint32_t first = 0, end; first < n; first = end + 1) {

@@ -1,16 +1,18 @@
-/* Suspends the renewals of admitted points. A point is "cut" while it has not received a barrier that this node has
- * applied (P5). Instances that the store has removed or fenced get no renewals either (P1).
+/* Suspends the lease renewals of points. A point is "cut" (gets no renewals) while it has not received a barrier that
+ * this node has applied (rule P5 in docs/design/leases.md). Instances that the store has removed or fenced get no
+ * renewals either (P1).
  *
  *   barrier applied --> cut --received in time (report_us)--> renewals resume, and the leader is not notified
  *                        '--otherwise--> CUT: reported with the expiry of the last renewal; needs a new admission
  *
- * The second path allows the leader to wait for the point's lease to expire. The node's report stays valid whatever
- * happens next, even if the point later receives this barrier. */
+ * Reporting the point as CUT allows the leader to wait for the point's lease to expire. The node's report stays valid
+ * whatever happens next, even if the point later receives this barrier. */
 #include "node/leases/lease_node_internal.h"
 
 #include "base/minmax.h"
 
-#define LIFTS_AT_ONCE 2048 /* The remaining entries are handled in the next call. */
+/* Maximum number of points whose suspended renewals one call reconsiders. The next call handles the rest. */
+#define LIFTS_AT_ONCE 2048
 
 static bool is_cut(const struct lease_entry *entry)
 {
@@ -23,14 +25,15 @@ static void schedule_report(struct lease_node *node, int64_t due_us)
         node->cut_due_us = due_us;
 }
 
-/* Returns when the entry is reported to the leader as cut. */
+/* Returns the time at which this node reports to the leader that it has suspended the point's renewals. */
 static int64_t report_us(const struct lease_node *node, const struct lease_entry *entry)
 {
     return entry->cut_us +
            min_i64(CUT_REPORT_US + (int64_t)node->n_streams * CUT_REPORT_US_A_STREAM, entry->lease_ms * 1000ll / 4);
 }
 
-/* Cuts the entry for a barrier, unless it is already cut for a newer one. */
+/* Suspends the point's renewals until it has received `barrier`, unless they are already suspended for a newer
+ * barrier. */
 static void cut_entry(struct lease_node *node, struct lease_entry *entry, uint64_t barrier, uint64_t revision,
                       int64_t now_us)
 {
@@ -54,7 +57,7 @@ static void cut_waiting_points(struct lease_node *node, const struct barrier *ba
     }
 }
 
-/* Cuts the points in scope of the bulk revocations that have completed since the last call. */
+/* Suspends the renewals of the points in the scope of the bulk revocations that have completed since the last call. */
 static void cut_for_bulk_revocations(struct lease_node *node, int64_t now_us)
 {
     struct barrier barrier;
@@ -174,7 +177,8 @@ void lease_cut_report(struct lease_node *node, int64_t now_us)
 
 /* --- Registrations --- */
 
-/* The store lists points by (id, revision). */
+/* Returns the index of the first instance of point `id` that registered after `revision`. The store sorts points by
+ * (id, revision), so this is a binary search. */
 static uint32_t first_newer(const struct store *store, struct slice id, uint64_t revision)
 {
     struct point point;

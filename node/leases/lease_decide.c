@@ -1,4 +1,5 @@
-/* Decides the outcome for points that do not confirm, and when it takes effect.
+/* Decides the outcome for points that do not confirm a barrier, and when that outcome takes effect. A point's "bound"
+ * is the time at which its lease has certainly expired (lease_table.c).
  *
  *   a barrier waits for it, and it has not received it  LEASE_EXPIRED   once its bound has passed
  *   it has received the barrier, but does not confirm   FAILED          a lease later (the store opens an exposure)
@@ -6,16 +7,17 @@
  *   it has had no stream at any node for a minute       LEASE_EXPIRED   once its bound has passed
  *   it has deregistered                                 LEFT            at once
  *
- * LEASE_EXPIRED, FENCED and LEFT deregister the instance. After that decision it is never admitted again in this term,
- * even if the proposal appears to be lost, because it may still commit. */
+ * LEASE_EXPIRED, FENCED and LEFT deregister the instance. After that decision, the leader never admits the instance
+ * again in this term. This holds even if the proposed deregistration appears to be lost, because it may still
+ * commit. */
 #include "node/leases/lease_leader_internal.h"
 #include "node/limits.h"
 
 #include "base/check.h"
 
-/* Limits on the deregistrations that are decided but not applied. A node may apply them all in one step, so further
- * ones wait. Each takes a few microseconds plus 130 ns per open barrier, which is at most 13 ms of the core loop in
- * total. */
+/* Limits on the deregistrations of points that are decided but not applied. A node may apply them all in one step, so
+ * further deregistrations wait. Applying one takes a few microseconds plus 130 ns per open barrier, which is at most 13
+ * ms of the core loop in total. */
 #define ENDS_MAX 1024u
 #define ENDS_TIMES_BARRIERS_MAX 100000u
 
@@ -78,7 +80,8 @@ static void record_decision(struct lease_leader *leader, struct lease_point *poi
 {
     point->decided = end;
     leader->n_ending++;
-    /* Invalidate every admission of the point that a node may still hold. */
+    /* Start a new report session with each node that has admitted the point. That invalidates the admission, so the
+     * node stops renewing the point's lease. */
     for (uint32_t i = 0; i < LIMIT_PEERS && leader->broken != LEASE_BROKEN_ADMISSION; i++)
         if (point->admitted & 1u << i)
             lease_slot_new_session(leader, &leader->slots[i]);
@@ -131,7 +134,7 @@ static bool may_end(struct lease_leader *leader, struct lease_point *point, int6
     return false;
 }
 
-/* Handles a point whose bound has passed. Returns whether that deregisters it. */
+/* Handles a point whose lease has certainly expired. Returns whether the point is deregistered as a result. */
 static bool decide_lease_expired(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     if (point->fenced) {
@@ -139,7 +142,7 @@ static bool decide_lease_expired(struct lease_leader *leader, struct lease_point
     } else if (lease_point_blocks_barrier(leader, point) || is_absent(point, now_us)) {
         decide_end(leader, point, POINT_END_LEASE_EXPIRED, now_us);
     } else if (point->blocks > point->received) {
-        point->blocks = point->received; /* Only barriers that it has received may still wait for it. */
+        point->blocks = point->received; /* Only barriers that the point has received may still wait for it. */
     }
     return point->decided != 0;
 }
@@ -165,7 +168,7 @@ static void evaluate_point(struct lease_leader *leader, struct lease_point *poin
         return;
     }
     if (point->enforced > point->settled)
-        due_us = now_us + WATCH_US; /* The confirmed revision is not applied here yet. */
+        due_us = now_us + WATCH_US; /* The leader has not yet applied the revision that the point has confirmed. */
     if (is_behind(point) && now_us >= point->behind_us + point->lease_us) {
         lease_settle(leader, point, point->behind, RECEIPT_FAILED, now_us);
         point->behind_us = now_us;
@@ -180,8 +183,8 @@ static void evaluate_point(struct lease_leader *leader, struct lease_point *poin
             return;
         due_us = bound_us > now_us && bound_us < due_us ? bound_us : due_us;
     }
-    /* Before a restored cluster is opened, there is no deadline to wait for. The point stays watched, so that its
-     * reports are handled. */
+    /* Until a restored cluster is opened, the expiry of the point's lease is unknown (INT64_MAX). The point keeps its
+     * scheduled check, so that its reports are handled. */
     bool is_idle = (due_us == INT64_MAX && point->blocks <= point->received) ||
                    (point->blocks <= point->settled && !point->fenced && !is_absent(point, now_us) &&
                     point->enforced <= point->settled);

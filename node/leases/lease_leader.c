@@ -2,7 +2,7 @@
  * lease_leader_internal.h act on the reports.
  *
  * All state belongs to one term. lease_leader_begin starts with empty tables, and each node reports its complete state
- * under a session number that is assigned here. */
+ * in a report session (a numbered sequence of reports) whose number the leader assigns. */
 #include "node/leases/lease_leader_internal.h"
 
 #include <stdlib.h>
@@ -10,7 +10,8 @@
 #include "base/check.h"
 #include "base/minmax.h"
 
-/* After this time, all renewals based on earlier evidence have expired. */
+/* Maximum time from a majority's confirmation of a leader until every lease renewal that relies on that confirmation
+ * has expired. */
 #define LONGEST_US drift_most_us(lease_total_us(true) + LEASE_POINT_US_MAX)
 
 struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us, enum lease_broken broken,
@@ -78,8 +79,8 @@ void lease_leader_set_members(struct lease_leader *leader, const uint64_t *ids, 
         if (leader->slots[i].id != 0 && !contains_id(ids, n, leader->slots[i].id)) {
             leader->removed_us = now_us;
             if (leader->leading) {
-                /* Any registered point may hold a renewal from the removed node, so all of them must be in the
-                 * table. */
+                /* Any registered point may hold a lease that the removed node renewed, so load all points into the
+                 * table first. */
                 lease_table_sync(leader, UINT32_MAX, now_us);
                 lease_table_retire(leader, i);
             }
@@ -178,7 +179,8 @@ static void handle_item(struct lease_leader *leader, struct lease_slot *slot, co
     uint32_t i = lease_slot_index(leader, slot);
     struct lease_point *point = lease_table_find(leader, &item->instance, now_us);
     if (point == NULL) {
-        /* If the node is ahead of the leader's store, it retries instead. */
+        /* Close the stream of an instance that is not registered. If the node has applied more than the leader, the
+         * registration may exist, so send nothing and let the node retry. */
         if (leader->ready && item->state != LEASE_GONE && store_revision(leader->store) >= applied)
             add_end(slot, &item->instance, LEASE_END_UNKNOWN);
         return;
@@ -306,7 +308,8 @@ static void answer_request(struct lease_leader *leader, const struct admission_r
         admit_point(leader, slot, point);
 }
 
-/* Answers the admission requests in order of arrival. A node's requests wait until its report is complete. */
+/* Answers the admission requests in order of arrival. A node's requests wait until its complete report of all its
+ * points has arrived. */
 static void answer_requests(struct lease_leader *leader, int64_t now_us)
 {
     uint32_t kept = 0, answered = 0;
@@ -323,8 +326,9 @@ static void answer_requests(struct lease_leader *leader, int64_t now_us)
 
 /* --- Answers --- */
 
-/* Detects distant nodes. Evidence is at least one round trip old, so older evidence must be accepted if a round trip is
- * too long for X. That change is committed first, because every later leader must know about it. */
+/* Detects that the nodes are far apart. A majority's confirmation of the leader is at least one round trip old, so the
+ * maximum age X must be raised if a round trip is too long for it. The change is committed before it is used, because
+ * every later leader must allow for the longer leases. */
 static void check_distance(struct lease_leader *leader, int64_t evidence_us, int64_t now_us)
 {
     bool is_new = evidence_us != leader->evidence_us;
@@ -336,12 +340,14 @@ static void check_distance(struct lease_leader *leader, int64_t evidence_us, int
     else if (leader->far_since_us == NEVER)
         leader->far_since_us = now_us;
     else if (now_us - leader->far_since_us >= LEASE_FAR_AFTER_US) {
-        leader->far_since_us = NEVER; /* A lost proposal is retried after the same time. */
+        /* Restart the measurement, so that a lost proposal is repeated after another LEASE_FAR_AFTER_US. */
+        leader->far_since_us = NEVER;
         leader->io.propose(leader->arg, &(struct command){.type = COMMAND_ALLOW_DISTANT_NODES});
     }
 }
 
-/* P4: returns how long the node may renew leases, counted from its ping. If that is 0, `lack` gives the reason. */
+/* Returns the duration of the node lease to grant, counted from the node's ping (rule P4). If the result is 0, `lack`
+ * gives the reason. */
 static int64_t lease_of(struct lease_leader *leader, const struct lease_slot *slot, int64_t now_us,
                         enum lease_loss *lack)
 {
@@ -364,7 +370,8 @@ static int64_t lease_of(struct lease_leader *leader, const struct lease_slot *sl
 
 static void send_answer(struct lease_leader *leader, struct lease_slot *slot, int64_t now_us)
 {
-    /* The node counts 500 ms from `sent`, so a different duration is encoded as an earlier or later ping. */
+    /* The node always counts 500 ms from the ping time that the answer echoes. A shorter or longer node lease is
+     * therefore encoded by echoing an earlier or later time. */
     enum lease_loss lack;
     int64_t lease_us = lease_of(leader, slot, now_us, &lack);
     int64_t counts_us = (int64_t)slot->echo_us + lease_us - LEASE_NODE_US;
@@ -414,8 +421,9 @@ void lease_leader_tick(struct lease_leader *leader, int64_t now_us)
     lease_progress_tick(leader, now_us);
 }
 
-/* Sends no answer before the leader is ready. A node reports under the session number from the answer. Its report about
- * a point whose registration is not applied here yet would be lost, along with any renewal that the point holds. */
+/* Sends no answer until the leader has applied the first entry of its term. An answer assigns the session number under
+ * which a node starts to report. The leader would discard a report about a point whose registration it has not applied
+ * yet, and would then be unaware of that point's lease. */
 void lease_leader_flush(struct lease_leader *leader, int64_t now_us)
 {
     if (!leader->leading || !leader->ready)

@@ -1,6 +1,6 @@
 /* The leader's side of the enforcement leases. It decides which nodes may renew leases, when each point's lease expires
- * at the latest, and which barriers are complete (P2, P4, P7, P8). It exists on every node, but is active only on the
- * leader.
+ * at the latest, and which barriers are complete (rules P2, P4, P7 and P8 in docs/design/leases.md). The module exists
+ * on every node, but is active only on the leader.
  *
  *   points (store)  x  nodes  -->  latest expiry of each lease       acks, deregistrations (reports)
  *                                        \                           /
@@ -30,10 +30,10 @@ struct lease_leader_io {
     int64_t (*time_ms)(void *arg);
 };
 
-/* Deliberate bugs, with which tests show that their oracle detects a violation. Each value omits one wait from the
- * table in docs/design/leases.md: a point's last renewal, the node lease, earlier terms (entirely, or the addition for
- * distant nodes), or earlier processes. The last value omits the recording and refusal of admissions. lapsed uses
- * LEASE_BROKEN_NOTHING. */
+/* Deliberate bugs, with which tests show that their checks detect a violation of the lease guarantee. Each value omits
+ * one wait from the table in docs/design/leases.md: a point's last renewal, the node lease, earlier terms (entirely, or
+ * the addition for distant nodes), or earlier processes. With LEASE_BROKEN_ADMISSION, the leader neither records nor
+ * refuses admissions. lapsed uses LEASE_BROKEN_NOTHING. */
 enum lease_broken {
     LEASE_BROKEN_NOTHING,
     LEASE_BROKEN_POINT,
@@ -57,8 +57,9 @@ void lease_leader_end(struct lease_leader *leader);
  * everything committed before it. */
 void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_us);
 void lease_leader_set_store(struct lease_leader *leader, const struct store *store);
-/* Handles a frame from the lease_node of process `life`. Frames of other terms are ignored. Read `now_us` after
- * receiving the frame, because the age of the evidence for a node lease (X) is measured at that time. */
+/* Handles a frame from the lease_node of node `from`, whose current process has the ID `life`. Frames of other terms
+ * are ignored. Read `now_us` after receiving the frame, because the age of the leader's last confirmation by a
+ * majority, which limits the node lease, is measured at that time. */
 void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t life, uint64_t term, struct slice frame,
                           int64_t now_us);
 /* Reports that a proposal was not appended to the log, or that its outcome is unknown. */

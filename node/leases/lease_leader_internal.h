@@ -19,16 +19,19 @@
 
 /* Age at which an open barrier is scanned for the points that it waits for. Most barriers complete earlier. */
 #define BARRIER_SCAN_AGE_US (20 * 1000ll)
-/* Recheck interval for a point that waits for the store. Also the pause after a step that left work undone. */
+/* Interval between checks of a point whose next step waits for the store to apply something. Also the pause after a
+ * processing step that left work undone. */
 #define WATCH_US (5 * 1000ll)
-/* Maximum number of points that one step loads, finds missing, checks or admits. This takes a few milliseconds. */
+/* Maximum number of points that one processing step loads, scans, checks or admits. A step of this size takes a few
+ * milliseconds. */
 #define POINTS_AT_ONCE 2048u
 /* Time for which the receipts of incomplete barriers are batched. */
 #define RECEIPTS_WAIT_US (20 * 1000ll)
-/* Maximum number of receipts that are proposed but not applied. A node may apply them all in one step. */
+/* Maximum number of receipts that are proposed but not applied. The limit exists because a node may apply all of them
+ * without returning to its loop. */
 #define RECEIPTS_IN_FLIGHT_MAX 8192u
-/* Maximum number of proposed and queued receipts. Beyond it, confirmations stay in their lease_point until there is
- * capacity. */
+/* Maximum number of proposed and queued receipts. Beyond this limit, a point's confirmation stays in its struct
+ * lease_point until there is capacity. */
 #define RECEIPTS_QUEUED (RECEIPTS_IN_FLIGHT_MAX * 3 / 2)
 /* A proposal is retried after PROPOSE_AGAIN_US if it had no effect, and after REFUSED_US if it was refused. */
 #define PROPOSE_AGAIN_US (1000 * 1000ll)
@@ -36,50 +39,57 @@
 /* A node's ping is answered if the last answer to that node is at least this old. */
 #define ANSWER_US (50 * 1000ll)
 #define PROGRESS_US (20 * 1000ll)
-/* Nearby nodes commit receipts within this time, which makes the progress report that all points have received
- * unnecessary. */
+/* Nearby nodes commit receipts within this time. The progress report that all points have received a barrier is sent
+ * after this time, by which the commit has usually made it unnecessary. */
 #define COMMIT_SOON_US (2 * 1000ll)
-/* Maximum number of barriers that one node may follow, and of progress frames sent at once. */
+/* FOLLOWS_MAX is the maximum number of barriers whose progress one node may subscribe to. PROGRESS_AT_ONCE is the
+ * maximum number of progress frames that are sent at once. */
 #define FOLLOWS_MAX 4096u
 #define PROGRESS_AT_ONCE 50u
-/* With at most this many points, barriers are scanned without delay. */
+/* If at most this many points are registered, a new barrier is scanned at once for the points that it waits for. */
 #define FEW_POINTS 32u
 
-/* A registered instance. The masks and arrays are indexed by slot (see struct lease_slot). */
+/* The leader's state for one registered instance of a point. The bit masks and arrays are indexed by a node's slot (see
+ * struct lease_slot). */
 struct lease_point {
     struct lease_link link;
     TAILQ_ENTRY(lease_point) all;
     char id[LIMIT_POINT_ID + 1];
     int64_t lease_us;
-    int64_t hold_us; /* lease_hold_us of the point, used in all bounds. */
+    /* The point's lease plus its grace period (lease_hold_us). Every bound on the lease's expiry includes this time. */
+    int64_t hold_us;
     bool fenced;
-    /* The entry represents the points whose leases only nodes of the previous cluster can have renewed. */
+    /* This entry stands for the points from before a restore, whose leases only nodes of the previous cluster can have
+     * renewed. */
     bool of_earlier_epochs;
 
     /* Bit masks of nodes:
      * - present: the point has a stream there.
-     * - admitted: the point is admitted there, and not cut.
+     * - admitted: the point is admitted there, and that node has not reported a suspension of its renewals.
      * - unmentioned: the node's complete report is in progress and has not listed the point yet.
      * - admission_pending: the node's admission request is not answered yet. */
     uint16_t present, admitted, unmentioned, admission_pending;
-    uint64_t request[LIMIT_PEERS]; /* The pending admission request, or 0. */
-    uint64_t granted[LIMIT_PEERS]; /* The request that was admitted last. */
-    /* If the point is not admitted at that node: the latest expiry of its renewals, or NEVER if none is valid. */
+    uint64_t request[LIMIT_PEERS]; /* For each node: the number of its pending admission request for the point, or 0. */
+    /* For each node: the number of the admission request that the leader granted last. */
+    uint64_t granted[LIMIT_PEERS];
+    /* For each node at which the point is not admitted: the latest time at which a lease that the node renewed can
+     * expire, or NEVER if no such lease is valid. */
     int64_t bound_us[LIMIT_PEERS];
-    int64_t floor_us;  /* The same bound for removed nodes. */
+    int64_t floor_us;  /* The latest time at which a lease that a removed node renewed can expire. */
     int64_t absent_us; /* Since when the point has had no stream at any node. */
 
     uint64_t received, enforced;
     uint64_t settled; /* Receipts were created for all barriers up to this revision. */
-    /* A revision that is received but unenforced since behind_us. It becomes FAILED one lease later. */
+    /* A revision that the point has received but has not enforced since `behind_us`. If the point has not enforced it
+     * one lease duration later, its receipt is FAILED. */
     uint64_t behind;
     int64_t behind_us;
     uint64_t blocks; /* Revision of the newest barrier that was found waiting for the point. */
     bool goodbye;
-    bool not_ended; /* Set with `goodbye` if existing sessions are still open. */
+    bool not_ended; /* The point has announced its shutdown (`goodbye`) with sessions still open. */
 
-    /* The cause for which the instance is deregistered, or 0. It stays set for the whole term, because the proposal may
-     * still commit. The point is not admitted again. */
+    /* The cause for which the instance is deregistered, or 0. The cause stays set for the whole term, because the
+     * proposal may still commit. The point is not admitted again. */
     enum point_end decided;
     int64_t proposed_us; /* When DEREGISTER_POINT was proposed, or NEVER. */
     uint32_t watched;    /* Index in the leader's `watch` heap, or 0. */
@@ -90,22 +100,22 @@ struct lease_check {
     struct lease_point *point;
 };
 
-/* The state of one member. */
+/* The leader's state for one member node. Its index in the leader's array is the node's slot. */
 struct lease_slot {
     uint64_t id;       /* 0 if the slot is unused. */
-    uint64_t life;     /* The node's process, as last seen in this term, or 0. */
-    uint64_t session;  /* The session number assigned to the node. */
+    uint64_t life;     /* ID of the node's process, as last seen in this term, or 0. */
+    uint64_t session;  /* Number of the node's current report session, which the leader assigns (lease_report.c). */
     uint64_t expected; /* Sequence number of the node's next frame. */
-    bool reported;     /* The complete report of this session has arrived. */
-    bool complete;     /* A complete report has arrived in this term. */
+    bool reported;     /* The complete list of the node's points has arrived in this report session. */
+    bool complete;     /* A complete list of the node's points has arrived in this term. */
     int64_t born_us;   /* The node's process started before this time. Valid once `complete` is set. */
     int64_t session_born_us;
     int64_t grant_us; /* When the latest node lease was granted, or NEVER in this term. */
 
-    /* The pending answer. */
+    /* The following members describe the answer to the node's latest ping, until it is sent. */
     bool answer_due;
     uint64_t echo_us, applied;
-    bool echo_counts; /* The ping belonged to the current session. */
+    bool echo_counts; /* The ping belonged to the current report session, so it can get a node lease. */
     int64_t answered_us;
     struct lease_admission *admissions;
     uint32_t n_admissions, admissions_capacity;
@@ -118,7 +128,7 @@ struct admission_request {
     uint32_t slot;
 };
 
-/* An open barrier with a revision. */
+/* An open barrier for which the revision that points must confirm is known. */
 struct lease_barrier {
     uint64_t id;
     uint64_t revision;
@@ -150,19 +160,21 @@ struct lease_leader {
     void *arg;
     enum lease_broken broken;
     int64_t born_us;
-    int64_t removed_us;  /* When this process last saw a member removed, or NEVER. */
-    bool store_replaced; /* Members may have been added and removed unobserved. */
+    int64_t removed_us; /* When this process last saw a member removed, or NEVER. */
+    /* A snapshot has replaced the store, so this node may have missed the addition and removal of members. */
+    bool store_replaced;
     /* After a restore, the nodes of the previous cluster may run and renew leases until an operator opens this
      * cluster. */
     bool closed;
-    int64_t opened_us; /* When this node saw the cluster open, or NEVER. */
+    int64_t opened_us; /* When this node saw an operator open the restored cluster, or NEVER. */
 
     bool leading, ready;
     uint64_t term;
     int64_t since_us;
-    bool unknown_nodes; /* Unknown nodes may have renewed leases in earlier terms. */
-    /* `has_far_nodes` is the store's value once the leader is ready. `far_since_us` is the time since which all new
-     * evidence has been old enough to set it. `evidence_us` is the latest evidence. */
+    bool unknown_nodes; /* Nodes that the leader has no state for may have renewed leases in earlier terms. */
+    /* `has_far_nodes` is the value of store_has_distant_nodes once the leader is ready. `evidence_us` is the latest
+     * time at which a majority confirmed the leader. `far_since_us` is the time since which every such confirmation has
+     * arrived late enough for the nodes to count as distant. */
     bool has_far_nodes;
     int64_t far_since_us, evidence_us;
     uint64_t last_session;
@@ -170,8 +182,8 @@ struct lease_leader {
     struct lease_slot slots[LIMIT_PEERS];
     struct lease_index points;
     TAILQ_HEAD(, lease_point) all;
-    /* How far the table is synchronized with the store: the last registration loaded, and the position in the journal
-     * of changes. */
+    /* How far the table of points is synchronized with the store: the last registration loaded, and the position in the
+     * store's journal of changed points. */
     uint64_t synced_point, synced_change;
     uint64_t synced_revision; /* The store's revision at the last complete synchronization. */
 
@@ -183,7 +195,7 @@ struct lease_leader {
 
     struct admission_request *requests;
     uint32_t n_requests, requests_capacity;
-    bool has_answers_left; /* Requests remain for the next step. */
+    bool has_answers_left; /* Admission requests remain to be answered in the next step. */
 
     /* Open barriers, sorted by revision. Completed ones are removed periodically. */
     struct lease_barrier *barriers;
@@ -212,12 +224,13 @@ struct lease_leader {
 struct lease_slot *lease_slot_of(struct lease_leader *leader, uint64_t node);
 uint32_t lease_slot_index(const struct lease_leader *leader, const struct lease_slot *slot);
 void lease_slot_clear(struct lease_slot *slot);
-/* Moves a slot's bounds into the points' `floor_us`, before the slot is reused for another node. */
+/* Moves the lease expiry bounds that belong to the node in `slot` into each point's `floor_us`. Call it before the slot
+ * is reused for another node. */
 void lease_table_retire(struct lease_leader *leader, uint32_t slot);
 /* Returns a registered instance, and adds it to the table if necessary. Returns NULL if it is not in the store. */
 struct lease_point *lease_table_point(struct lease_leader *leader, const struct random_id *instance, int64_t now_us);
-/* Like lease_table_point, but skips the store if the point is in the table. The point may just have been deregistered
- * or fenced. */
+/* Like lease_table_point, but skips the store if the point is in the table. The returned point may therefore just have
+ * been deregistered or fenced. */
 struct lease_point *lease_table_find(struct lease_leader *leader, const struct random_id *instance, int64_t now_us);
 void lease_table_remove(struct lease_leader *leader, struct lease_point *point);
 /* Loads the store's changes into the table, including at most `max` new points. */
@@ -229,7 +242,8 @@ void lease_table_report(struct lease_leader *leader, struct lease_point *point, 
                         const struct lease_item *item, int64_t now_us);
 void lease_table_begin_report(struct lease_leader *leader, uint32_t slot);
 void lease_table_end_report(struct lease_leader *leader, uint32_t slot, int64_t now_us);
-/* Starts a new session for the node. Its reports are ignored until it sends a complete report with the new number. */
+/* Starts a new report session for the node. The node's reports are ignored until it sends a complete list of its points
+ * with the new session number. */
 void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot);
 
 /* --- lease_barrier.c --- */
@@ -241,8 +255,8 @@ void lease_barriers_tick(struct lease_leader *leader, int64_t now_us);
 /* Creates receipts for all barriers up to revision `upto` that wait for the point. */
 void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t up_to, enum receipt_level level,
                   int64_t now_us);
-/* Creates the receipts for the revisions that the point has confirmed. Returns false if too many are queued, so retry
- * later. */
+/* Creates the receipts for the revisions that the point has confirmed. Returns false if too many receipts are queued,
+ * in which case the caller must retry later. */
 bool lease_settle_confirmed(struct lease_leader *leader, struct lease_point *point, int64_t now_us);
 /* Returns whether an open barrier that the point has not received is waiting for the point. */
 bool lease_point_blocks_barrier(const struct lease_leader *leader, const struct lease_point *point);

@@ -1,5 +1,5 @@
-/* Streams, entries and lease renewals. An entry is this node's state for an instance, and a stream is one of its
- * connections.
+/* Manages streams, entries and lease renewals. An entry is this node's state for one instance of a point, and a stream
+ * is one of that instance's connections.
  *
  *   entry: REQUESTED --request admitted--> ADMITTED --cut for a while--> CUT --received--> REQUESTED
  *            |                                |                           |
@@ -7,10 +7,12 @@
  *   new session or term: all entries except GONE ones become REQUESTED again
  *
  * In every state except ADMITTED, this node guarantees to its leader that it issues no renewal until the leader admits
- * a later request. A renewal requires ADMITTED, this term's node lease, and that the point is not cut (lease_cut.c).
+ * a later request. A renewal requires ADMITTED, this term's node lease, and that the point has received all applied
+ * barriers that concern it (lease_cut.c).
  *
- * A stream's gate is opened where these conditions have just been checked, and closed wherever one of them may cease to
- * hold. An entry that is not ADMITTED has a closed gate, so its `renewed_until_us` covers all renewals. */
+ * A stream's gate (renewal_gate.h) lets an edge thread renew the lease. The gate is opened where these conditions have
+ * just been checked, and closed wherever one of them may cease to hold. An entry that is not ADMITTED has a closed
+ * gate, so its `renewed_until_us` covers all renewals. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>
@@ -160,7 +162,7 @@ void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, b
     stream->admitted_note = true;
 }
 
-/* Detaches the stream from its entry, which remains as a record of the renewals. */
+/* Detaches the stream from its entry, which remains to record when the point's last renewal expires. */
 static void detach_stream(struct lease_node *node, struct lease_stream *stream)
 {
     struct lease_entry *entry = stream->entry;
@@ -190,7 +192,7 @@ static void read_registration(struct lease_node *node, struct lease_entry *entry
     entry->lease_ms = LIMIT_LEASE_MS_MAX;
     entry->hold_us = LEASE_POINT_US_MAX;
     if (!store_point_get(node->store, entry->link.id, &point))
-        return; /* It was deregistered meanwhile, which lease_cut_registration handles. */
+        return; /* The point was deregistered meanwhile, which lease_cut_registration handles. */
     entry->lease_ms = point.lease_ms;
     entry->hold_us = lease_hold_us(&point);
     entry->registered = point.revision;
@@ -244,7 +246,8 @@ void lease_node_delegate(struct lease_stream *stream, struct renewal_gate *gate)
     stream->gate = gate;
 }
 
-/* Returns whether the entry may get renewals while the node holds a node lease. If so, opens its gate. */
+/* Returns whether the point may get lease renewals while this node holds a node lease. If so, opens the stream's gate,
+ * so that edge threads may renew too. */
 static bool allow_renewals(struct lease_node *node, struct lease_entry *entry)
 {
     struct point point;
@@ -267,7 +270,8 @@ uint32_t lease_node_renew(struct lease_node *node, struct lease_stream *stream, 
         node->refused_renewals++;
         return 0;
     }
-    /* The duration is reported on this clock but elapses on the point's, so allow for the drift between them. */
+    /* This node reports the lease's duration on its own clock, but the lease elapses on the point's clock, so allow for
+     * the drift between them. */
     int64_t until_us = now_us + drift_most_us(entry->hold_us);
     if (until_us > entry->renewed_until_us)
         entry->renewed_until_us = until_us;
@@ -386,7 +390,8 @@ static void run_callbacks(struct lease_node *node)
     }
 }
 
-/* Adds a receipt of a completed barrier to its progress. This comes from the local store, without the leader. */
+/* Adds a receipt of a completed barrier to its progress. The receipts are read from the local store, so no report from
+ * the leader is needed. */
 static void add_receipt(void *arg, const struct receipt *receipt, struct slice point)
 {
     struct lease_progress *progress = arg;

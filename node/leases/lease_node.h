@@ -12,11 +12,11 @@
  *
  * A renewal requires all of the following:
  * - The node holds a node lease of the current term (P4).
- * - The stream is admitted in that term (P2).
- * - The point has received its barriers that this node has applied (P5).
+ * - The leader has admitted the stream in that term (P2).
+ * - The point has received every barrier in its scope that this node has applied (P5).
  *
- * It runs on one thread and does no I/O except through lease_node_io. Callbacks run from lease_node_receive, _applied,
- * _tick and _flush, and never from the functions that operate on a stream. */
+ * The module runs on one thread and does no I/O except through lease_node_io. Callbacks run from lease_node_receive,
+ * _applied, _tick and _flush, and never from the functions that operate on a stream. */
 #ifndef LAPSE_NODE_LEASES_LEASE_NODE_H
 #define LAPSE_NODE_LEASES_LEASE_NODE_H
 
@@ -39,9 +39,10 @@ enum lease_end {
 struct lease_progress {
     uint64_t barrier;
     bool done;
-    /* Number of listed points that are not ENFORCED, at most LEASE_PROGRESS_MAX. WAITING points come first. */
+    /* Number of elements in `points`, at most LEASE_PROGRESS_MAX. The array lists only points without an ENFORCED
+     * receipt, and starts with the WAITING points. */
     uint32_t n;
-    uint32_t omitted; /* Number of further points that are not listed. */
+    uint32_t omitted; /* Number of points without an ENFORCED receipt that did not fit into `points`. */
     struct lease_progress_point {
         struct random_id instance;
         char point[LIMIT_POINT_ID + 1];
@@ -59,8 +60,9 @@ struct lease_node_io {
     /* Sends a frame to the leader, which may be this node. Delivery is best effort. `frame` is borrowed for the
      * call. */
     void (*send)(void *arg, uint64_t to, struct slice frame);
-    /* Reports an admission. The stream must not be served until the store has applied `revision`. Called with `again`
-     * set when a stream is readmitted, after a leader change or after it was cut. The stream then continues. */
+    /* Reports that the leader has admitted the stream. The stream must not be served until the store has applied
+     * `revision`. Called with `again` set when a stream is readmitted, after a leader change or after its renewals were
+     * suspended. The stream then continues. */
     void (*on_admitted)(void *arg, void *owner, uint64_t revision, bool again);
     /* Reports that the stream was closed. lease_node has already freed it. */
     void (*on_ended)(void *arg, void *owner, enum lease_end why);
@@ -71,9 +73,9 @@ struct lease_node_io {
     int64_t (*time_us)(void *arg);
 };
 
-/* Creates the node. `life` identifies this process (replica_life). `now_us` counts as the start of the process, and
- * must not precede the last renewal by any earlier process of this node, so lock the data directory first.
- * lease_node_set_store replaces `store` when a snapshot is installed. */
+/* Creates the node. `life` identifies this process (replica_life). `now_us` counts as the start of the process. It must
+ * not precede the last lease renewal by an earlier process of this node, so lock the data directory before reading the
+ * clock. lease_node_set_store replaces `store` when a snapshot is installed. */
 struct lease_node *lease_node_new(uint64_t node_id, uint64_t life, const struct store *store, int64_t now_us,
                                   const struct lease_node_io *io, void *arg);
 void lease_node_free(struct lease_node *node); /* Frees open streams without a callback. */
@@ -89,18 +91,19 @@ void lease_node_receive(struct lease_node *node, uint64_t from, uint64_t term, s
  * is closed with LEASE_END_REPLACED. */
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us);
 void lease_node_close(struct lease_node *node, struct lease_stream *stream, int64_t now_us);
-/* Renews the point's lease in response to a ping. Returns how many milliseconds the point may decide, counted from when
- * it sent the ping, or 0 if the renewal is refused. The renewal counts as issued on return. Read `now_us` after
- * receiving the ping. */
+/* Renews the point's lease in response to a ping. Returns how many milliseconds the point may use its cached grants,
+ * counted from when it sent the ping, or 0 if the renewal is refused. The renewal counts as issued on return. Read
+ * `now_us` after receiving the ping. */
 uint32_t lease_node_renew(struct lease_node *node, struct lease_stream *stream, int64_t now_us);
 /* Allows other threads to renew leases too (renewal_gate.h). The node keeps `source` up to date, and `source` must
  * outlive it. */
 void lease_node_share(struct lease_node *node, struct renewal_source *source);
-/* Attaches a gate to the stream. The node opens the gate while the stream may get renewals, and closes it before
- * reporting that it gets none. The gate is borrowed until the stream is closed by either side, or the node is freed. */
+/* Attaches a gate (renewal_gate.h) to the stream, through which an edge thread renews the point's lease. The node opens
+ * the gate while the stream may get renewals, and closes it before reporting to the leader that the renewals have
+ * stopped. The gate is borrowed until the stream is closed by either side, or the node is freed. */
 void lease_node_delegate(struct lease_stream *stream, struct renewal_gate *gate);
-/* Advances the point's watermarks, and ignores smaller values. The caller must have checked that they do not exceed
- * what was sent. */
+/* Advances the revisions that the point has received and enforced, and ignores smaller values. The caller must have
+ * checked that neither exceeds the last revision sent to the point. */
 void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64_t received, uint64_t enforced);
 /* Records that the point has deregistered and makes no further decisions. `not_ended` means that existing sessions are
  * still open. */
@@ -118,7 +121,7 @@ int64_t lease_node_next_due_us(const struct lease_node *node);
 
 struct lease_node_status {
     bool holds_lease;
-    enum lease_loss lack; /* The reason, if the node holds no lease. */
+    enum lease_loss lack; /* The reason why the node holds no node lease, if it holds none. */
     uint32_t streams, admitted;
     uint64_t renewals, refused_renewals;
 };

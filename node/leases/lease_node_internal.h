@@ -9,56 +9,61 @@
 #include "node/leases/lease_index.h"
 #include "node/leases/lease_node.h"
 
-/* Delay before a point is reported as cut, so that a point that confirms at normal speed is not. The delay grows with
- * the number of streams to notify. It is capped at a quarter of the point's lease, which delays no revocation. */
+/* Delay between suspending a point's renewals for a barrier and reporting that to the leader. A point that confirms the
+ * barrier at normal speed is thus never reported. The delay grows with the number of streams to notify. It is capped at
+ * a quarter of the point's lease, so it delays no revocation. */
 #define CUT_REPORT_US (20 * 1000ll)
 #define CUT_REPORT_US_A_STREAM 200
-/* While at least COLLECT_FROM points have yet to confirm, their acknowledgements are batched for COLLECT_US. Only the
- * last one completes a barrier. */
+/* While at least COLLECT_FROM points have yet to confirm a barrier, their acknowledgements are batched for COLLECT_US.
+ * This delays no barrier, because only the last acknowledgement completes it. */
 #define COLLECT_FROM 32u
 #define COLLECT_US (5 * 1000ll)
-/* An admission request is retried after this time. It was either lost, or the leader cannot admit yet. */
+/* An unanswered admission request is retried after this time. Either the request was lost, or the leader could not
+ * admit the point yet. */
 #define REQUEST_AGAIN_US (1000 * 1000ll)
 /* A leader that has not answered for this long counts as unresponsive. */
 #define ANSWERED_US (2000 * 1000ll)
-/* Intervals for checking followed barriers, and entries that are not admitted. */
+/* CHECK_INTERVAL_US is the interval between checks of the barriers whose progress this node follows. CHECK_US is the
+ * interval between checks of the points that are not admitted. */
 #define CHECK_INTERVAL_US (20 * 1000ll)
 #define CHECK_US (100 * 1000ll)
 
-/* The handle that a stream's owner holds. After the node has closed the stream, it has no entry and waits for its
- * callback. */
+/* The handle that a stream's owner holds. After the node has closed the stream, `entry` is NULL and the handle remains
+ * until on_ended is called. */
 struct lease_stream {
     struct lease_entry *entry;
     void *owner;
     struct renewal_gate *gate; /* NULL if only lease_node issues renewals. */
     bool is_open;              /* The gate is open. */
-    bool admitted_note, again; /* on_admitted is due. */
-    enum lease_end ended;      /* If not 0, on_ended is due. */
+    bool admitted_note, again; /* A call of on_admitted is pending, with the argument `again`. */
+    enum lease_end ended;      /* If not 0, a call of on_ended with this reason is pending. */
     TAILQ_ENTRY(lease_stream) noted;
 };
 
-/* This node's state for an instance. It outlives the stream until the last renewal has expired. */
+/* This node's state for one instance of a point. The entry outlives the instance's stream until the last lease renewal
+ * has expired. */
 struct lease_entry {
     struct lease_link link;
     struct lease_stream *stream; /* NULL in state GONE. */
     enum lease_state state;
-    uint64_t request;  /* REQUESTED: the request number, which the answer echoes. */
-    int64_t requested_us;  /* When the request was sent. */
-    uint64_t revision; /* ADMITTED: renewals require that the store has applied this revision. */
-    /* When the last renewal has expired on any point's clock, or INT64_MIN if none was issued. */
+    uint64_t request;     /* REQUESTED: the request number, which the answer echoes. */
+    int64_t requested_us; /* When the request was sent. */
+    uint64_t revision;    /* ADMITTED: renewals require that the store has applied this revision. */
+    /* The time by which the last lease renewal has expired, even if the point's clock is slow, or INT64_MIN if none was
+     * issued. */
     int64_t renewed_until_us;
     uint64_t received, enforced;
-    uint64_t cut;         /* The revision of `cut_barrier`, which the point must receive. */
+    uint64_t cut; /* The revision of `cut_barrier`. The point gets no renewal until it has received this revision. */
     uint64_t cut_barrier; /* The newest applied barrier that waits for the point. */
-    int64_t cut_us;       /* Since when the entry has been cut. */
+    int64_t cut_us;       /* When the point's renewals were suspended for a barrier. */
     bool served;          /* on_admitted was called. */
     bool goodbye, not_ended;
     bool dirty; /* The entry has changes to report to the leader. */
-    /* Copied from the registration. */
+    /* The point's ID, the revision of its registration, and its lease duration, as stored in the registration. */
     char point[LIMIT_POINT_ID + 1];
     uint64_t registered;
     uint32_t lease_ms;
-    int64_t hold_us; /* lease_hold_us */
+    int64_t hold_us; /* The point's lease plus its grace period (lease_hold_us). */
     TAILQ_ENTRY(lease_entry) all, in_state, news;
 };
 
@@ -69,7 +74,7 @@ struct follow {
     bool is_reported; /* on_progress has reported completion. */
 };
 
-/* A follow or unfollow of a barrier that has not been sent to the leader yet. */
+/* A subscription to a barrier's progress, or its cancellation, that has not been sent to the leader yet. */
 struct follow_news {
     STAILQ_ENTRY(follow_news) next;
     uint64_t barrier;
@@ -87,20 +92,22 @@ struct lease_node {
     uint64_t term, leader;
     int64_t lease_until_us; /* Expiry of this term's node lease, or INT64_MIN. */
     int64_t answered_us;    /* When the leader's last answer arrived. */
-    enum lease_loss lack;   /* The reason, if this node has no lease despite that answer. */
-    uint64_t session;       /* 0 until the leader has assigned one. */
-    uint64_t sequence;      /* Sequence number of the last frame sent in the session. */
-    bool complete_due;      /* The session starts with the next frame. */
-    bool urgent;            /* A change must be sent before the next ping. */
-    bool collects;          /* A change must be sent at most COLLECT_US after the last frame. */
+    enum lease_loss lack;   /* The reason why the leader's last answer gave this node no usable node lease. */
+    /* Number of this node's report session (lease_report.c), or 0 until the leader has assigned one. */
+    uint64_t session;
+    uint64_t sequence; /* Sequence number of the last frame that this node sent to the leader in the report session. */
+    bool complete_due; /* The next frame starts the report session, with a complete list of this node's points. */
+    bool urgent;       /* A change must be sent before the next ping. */
+    bool collects;     /* A change must be sent at most COLLECT_US after the last frame. */
     int64_t sent_us, ping_due_us, ping_pause_us;
     uint64_t last_request;
 
-    uint64_t seen_revision;                            /* The store's revision at the last scan for barriers. */
-    uint64_t seen_barrier;                             /* Id of the newest barrier seen. */
-    uint64_t bulk_revocations[LIMIT_BULK_REVOCATIONS]; /* Open barriers without a revision. */
+    uint64_t seen_revision; /* The store's revision at the last scan for barriers. */
+    uint64_t seen_barrier;  /* Id of the newest barrier seen. */
+    /* Open barriers of running bulk revocations, for which the revision to confirm is not known yet. */
+    uint64_t bulk_revocations[LIMIT_BULK_REVOCATIONS];
     uint32_t n_bulk_revocations;
-    int64_t cut_due_us;    /* When to report the points that are still cut. */
+    int64_t cut_due_us;    /* When to report to the leader the points whose renewals are still suspended. */
     uint64_t seen_changes; /* Last value of store_point_changes, or UINT64_MAX after the store was replaced. */
     int64_t check_due_us, scan_due_us;
 
@@ -108,18 +115,20 @@ struct lease_node {
     TAILQ_HEAD(entry_list, lease_entry) all;
     struct entry_list news;
     struct entry_list in_state[LEASE_GONE + 1];
-    uint32_t n_cut; /* Number of entries with a stream that have not received their `cut`. */
+    /* Number of connected points whose renewals are suspended because they have not received their `cut` revision. */
+    uint32_t n_cut;
     TAILQ_HEAD(, lease_stream) noted;
     TAILQ_HEAD(, follow) follows;
     STAILQ_HEAD(, follow_news) follow_news;
-    uint32_t n_streams, n_in[LEASE_GONE + 1]; /* Number of entries by state. */
+    uint32_t n_streams, n_in[LEASE_GONE + 1]; /* Number of open streams, and number of entries in each state. */
     uint64_t renewals, refused_renewals;
 };
 
 /* --- lease_node.c --- */
 /* Changes an entry's state and updates the counts. No other function changes the state. */
 void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum lease_state state);
-/* Sets `received` and `cut`, and closes the gate if the entry is now cut. No other function changes these members. */
+/* Sets `received` and `cut`, and closes the stream's renewal gate if `received` is now below `cut`. No other function
+ * changes these members. */
 void lease_entry_cut(struct lease_node *node, struct lease_entry *entry, uint64_t received, uint64_t cut);
 void lease_entry_request(struct lease_node *node, struct lease_entry *entry);
 void lease_entry_news(struct lease_node *node, struct lease_entry *entry, bool urgent);
@@ -129,24 +138,27 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry);
 void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, bool again);
 
 /* --- lease_cut.c --- */
-/* Cuts the points in scope of new barriers, and closes the streams of points that the store has fenced or
- * deregistered. */
+/* Suspends the renewals of the points in the scope of new barriers, and closes the streams of points that the store has
+ * fenced or deregistered. */
 void lease_cut_scan(struct lease_node *node, int64_t now_us);
-/* Recomputes the cut of one entry from all open barriers, for example because the entry is newer than they are. */
+/* Recomputes from all open barriers whether the point's renewals must be suspended. This is needed, for example, if the
+ * point connected after the barriers were applied. */
 void lease_cut_entry(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
-/* Restarts the report delay of a cut entry that was just admitted. */
+/* Restarts the delay after which a suspension of the point's renewals is reported. Call it when the point has just been
+ * admitted. */
 void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
-/* Lifts the cut of entries that no barrier waits for any longer, for example because the point confirmed at another
- * node. */
+/* Resumes the renewals of the points that no barrier waits for any longer, for example because the point confirmed at
+ * another node. */
 void lease_cut_lift(struct lease_node *node, int64_t now_us);
-/* Withdraws the admission of the points that have been cut for longer than the report delay. */
+/* Withdraws the admission of the points whose renewals have been suspended for longer than the delay CUT_REPORT_US
+ * describes, so that the leader is notified. */
 void lease_cut_report(struct lease_node *node, int64_t now_us);
 /* Closes the entry's stream if its instance is fenced or no longer registered. */
 void lease_cut_registration(struct lease_node *node, struct lease_entry *entry);
 
 /* --- lease_report.c --- */
 void lease_report_send(struct lease_node *node, int64_t now_us);
-/* Starts a new session, after the leader has discarded everything reported in the previous one. */
+/* Starts a new report session. The leader has discarded everything that this node reported in the previous session. */
 void lease_report_restart(struct lease_node *node, uint64_t session);
 void lease_report_follow(struct lease_node *node, uint64_t barrier, bool begin);
 void lease_report_free(struct lease_node *node);

@@ -1,16 +1,21 @@
-/* Reports to the nodes that follow a barrier which points are still missing, and the maximum remaining wait for each.
- * Waiting points come first, so a list without any, or an empty list, means that all points have received the barrier.
- * Nodes also see its completion in their own stores, but one round trip later, which is long between regions. */
+/* Sends a barrier's progress to the nodes that have subscribed to it: the points that still lack a receipt, and the
+ * maximum remaining wait for each.
+ *
+ * The list of points may be truncated, but it starts with the WAITING points, which have not received the barrier. If
+ * the list has no WAITING point, all points have therefore received the barrier. A node also sees the barrier's
+ * completion in its own store, but one round trip later, which is a noticeable delay between regions. */
 #include "node/leases/lease_leader_internal.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
 
-/* Initial digest, which matches a list only by chance. The digest of an empty list is 0. */
+/* Initial value of the digest of the last progress sent. It equals the digest of a real list only by chance, so the
+ * first list is always sent. The digest of an empty list is 0. */
 #define NO_DIGEST UINT64_MAX
-/* Each examined point lengthens the pause, so that progress reports take only a small share of the leader's time.
- * Reading POSITIONS_PER_POINT positions of a barrier counts as one point. */
+/* Each examined point lengthens the pause between two progress reports, so that progress reports take only a small
+ * share of the leader's time. Scanning POSITIONS_PER_POINT slots of a barrier's list of points counts as examining one
+ * point. */
 #define PAUSE_PER_POINT_US 2
 #define POSITIONS_PER_POINT 8u
 
@@ -69,7 +74,8 @@ static void put_waiting(struct listing *listing, const struct lease_waiting *wai
     lease_frame_put_waiting(listing->out, waiting);
 }
 
-/* Returns the level of a point without a receipt, or 0 if it has confirmed and its receipt is not applied yet. */
+/* Returns LEASE_RECEIVED or LEASE_WAITING for a point without a receipt. Returns 0 if the point has enforced the
+ * barrier and its receipt is not applied yet. */
 static uint8_t level_of(const struct listing *listing, const struct lease_point *point)
 {
     if (point->enforced >= listing->barrier.revision)
@@ -103,7 +109,7 @@ static void list_missing(struct listing *listing)
     while (listing->n < LEASE_PROGRESS_MAX &&
            store_barrier_next_waiting(leader->store, listing->barrier.id, &scan_position, &instance)) {
         const struct lease_point *point = lease_index_find(&leader->points, &instance);
-        CHECK(point != NULL); /* The barrier's scan has added it. */
+        CHECK(point != NULL); /* The scan of the barrier has added the point to the table. */
         listing->looked++;
         if (level_of(listing, point) == LEASE_WAITING)
             put_point(listing, point);
@@ -135,7 +141,8 @@ static void list_all(struct listing *listing)
         (void)store_barrier_receipts(listing->leader->store, barrier->id, list_receipt, listing);
 }
 
-/* Returns whether the barrier was scanned. Until then, a point that it waits for may be missing from the table. */
+/* Returns whether the leader has scanned the barrier for the points that it waits for. Until then, such a point may be
+ * missing from the leader's table. */
 static bool is_scanned(const struct lease_leader *leader, uint64_t id)
 {
     for (uint32_t i = 0; i < leader->n_barriers; i++)
@@ -144,15 +151,16 @@ static bool is_scanned(const struct lease_leader *leader, uint64_t id)
     return false;
 }
 
-/* Sends the progress if it has changed, ignoring changes of the remaining time. Returns false if the follower can be
- * dropped. */
+/* Sends the progress if it has changed, ignoring changes of the remaining time. Returns false if the node's
+ * subscription to the barrier can be dropped. */
 static bool send_progress(struct lease_leader *leader, struct lease_follower *follower, uint32_t *looked,
                           int64_t now_us)
 {
     struct buf list, out;
     struct listing listing = {.leader = leader, .out = &list, .now_us = now_us};
     if (!store_barrier_get(leader->store, follower->barrier, &listing.barrier))
-        return follower->barrier > store_revision(leader->store); /* The node is ahead of the leader. */
+        /* Keep the subscription if the leader has not applied the barrier yet. */
+        return follower->barrier > store_revision(leader->store);
     if (listing.barrier.done)
         return false;
     if (!is_scanned(leader, follower->barrier))

@@ -1,4 +1,5 @@
-/* A node's frames to the leader: pings, and reports in an ordered sequence (P6).
+/* A node's frames to the leader: pings, and reports about its points. The reports form an ordered sequence, called a
+ * report session (rule P6 in docs/design/leases.md).
  *
  *   no session --answer assigns a number--> complete report --> changes, changes, ...
  *      ^                                      ^                    |  |
@@ -6,7 +7,7 @@
  *      '--another term------------------------------------------------'
  *
  * The leader assigns the session number, so a report from an earlier process or term can never be mistaken for a
- * current one. In a new session, every stream requests admission again. */
+ * current one. In a new report session, the node requests admission again for every stream. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>
@@ -68,8 +69,8 @@ static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us
     lease_frame_put_item(out, &item);
 }
 
-/* A frame lists all follows before all unfollows, so a follow that is queued after an unfollow waits for the next
- * frame. */
+/* Adds the pending subscriptions to barriers (follows) and their cancellations (unfollows). A frame lists all follows
+ * before all unfollows, so a follow that is queued after an unfollow waits for the next frame. */
 static void put_follows(struct lease_node *node, struct buf *out)
 {
     struct follow_news *news;

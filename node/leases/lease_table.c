@@ -51,15 +51,16 @@ void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot
 
 /* --- Bounds --- */
 
-/* Returns whether the nodes are distant. That must be assumed until the leader is ready. */
+/* Returns whether the longer leases for distant nodes apply. They must be assumed until the leader has applied the
+ * first entry of its term. */
 static bool has_far_nodes(const struct lease_leader *leader)
 {
     return leader->has_far_nodes || !leader->ready;
 }
 
-/* Returns the bound for renewals of earlier terms by nodes that have not reported them. Once the leader is ready, its
- * store contains all commits of earlier leaders. The commits of a previous cluster, however, may be missing from the
- * backup. */
+/* Returns the latest expiry of a lease that a node renewed in an earlier term and has not reported. Once the leader is
+ * ready, its store contains all commits of earlier leaders. The store then shows whether the longer leases for distant
+ * nodes applied. After a restore they must be assumed, because the backup may lack that commit. */
 static int64_t bound_of_earlier_terms(const struct lease_leader *leader, const struct lease_point *point)
 {
     bool is_far = has_far_nodes(leader) || point->of_earlier_epochs;
@@ -99,8 +100,8 @@ static int64_t bound_at(const struct lease_leader *leader, const struct lease_po
     return point->admitted & 1u << i ? max_i64(bound, bound_of_node_lease(leader, slot, point)) : bound;
 }
 
-/* Returns the bound for renewals by the nodes of a previous cluster. These may continue until an operator confirms that
- * those nodes are stopped. */
+/* Returns the latest expiry of a lease that a node from before a restore renewed. Those nodes may keep renewing leases
+ * until an operator confirms that they are stopped. */
 static int64_t bound_of_earlier_epochs(const struct lease_leader *leader, const struct lease_point *point)
 {
     if (leader->closed)
@@ -111,7 +112,7 @@ static int64_t bound_of_earlier_epochs(const struct lease_leader *leader, const 
 
 int64_t lease_table_bound(const struct lease_leader *leader, const struct lease_point *point)
 {
-    /* If this node did not see the cluster open, that happened before this term. */
+    /* If this node did not see an operator open the restored cluster, the cluster was opened before this term. */
     if (point->of_earlier_epochs && (leader->closed || leader->opened_us != NEVER))
         return bound_of_earlier_epochs(leader, point);
     if (point->of_earlier_epochs)
@@ -128,13 +129,14 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
 {
     struct lease_point *point;
     uint16_t others = (uint16_t) ~(1u << slot);
-    /* The node may also have renewed points that appear only once the commits of earlier terms are applied. */
+    /* A node that never reported in this term may also have renewed the leases of points that are not in the table yet,
+     * because the commits of earlier terms are not all applied. */
     if (!leader->slots[slot].complete)
         leader->unknown_nodes = true;
     TAILQ_FOREACH (point, &leader->all, all) {
         point->floor_us = max_i64(point->floor_us, bound_at(leader, point, slot));
         if (point->present == 1u << slot)
-            lease_watch(leader, point, leader->removed_us); /* The point is now absent. */
+            lease_watch(leader, point, leader->removed_us); /* The point now has no stream at any node. */
         point->present &= others;
         point->admitted &= others;
         point->unmentioned &= others;
@@ -211,8 +213,8 @@ void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
         if (lease_table_point(leader, &instance, now_us) == NULL && point != NULL)
             lease_table_remove(leader, point);
     }
-    /* If the journal has lost changes, any point may be fenced, so reload all. Deregistered points are removed at their
-     * next check. */
+    /* If the store's journal of changed points has dropped entries that were not read yet, any point may have been
+     * fenced, so reload all points. Deregistered points are removed at their next check. */
     if (leader->synced_change != store_point_changes(store))
         leader->synced_point = 0;
     leader->synced_change = store_point_changes(store);
@@ -254,7 +256,8 @@ void lease_table_report(struct lease_leader *leader, struct lease_point *point, 
 {
     point->unmentioned &= (uint16_t) ~(1u << slot);
     set_present(leader, point, slot, item->state != LEASE_GONE, now_us);
-    /* The node sent this before it received the admission of the same request, and may be renewing by now. */
+    /* Ignore a repeated request that the leader has already granted. The node sent it before it received the admission,
+     * and may be renewing the lease by now. */
     if (item->state == LEASE_REQUESTED && item->request == point->granted[slot])
         return;
     if (item->state != LEASE_ADMITTED)
@@ -267,7 +270,8 @@ void lease_table_begin_report(struct lease_leader *leader, uint32_t slot)
     struct lease_point *point;
     TAILQ_FOREACH (point, &leader->all, all) {
         point->unmentioned |= (uint16_t)(1u << slot);
-        /* A node renumbers its requests in each session, and starts from 1 in each process. */
+        /* Forget the granted request, because a node renumbers its admission requests in each report session, and
+         * starts from 1 in each process. */
         point->granted[slot] = 0;
     }
 }
@@ -275,7 +279,7 @@ void lease_table_begin_report(struct lease_leader *leader, uint32_t slot)
 void lease_table_end_report(struct lease_leader *leader, uint32_t slot, int64_t now_us)
 {
     struct lease_point *point;
-    /* A point that the report omits has neither a stream nor a valid renewal at that node. */
+    /* A point that a node's complete report omits has neither a stream nor a valid lease from that node. */
     TAILQ_FOREACH (point, &leader->all, all) {
         if (!(point->unmentioned & 1u << slot))
             continue;

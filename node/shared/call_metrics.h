@@ -1,5 +1,5 @@
 /* Metrics of gRPC calls by method and code. They have the same names as in Go gRPC servers such as etcd, so existing
- * dashboards work. A method is a row of the server's table, so the schema bounds the number of labels.
+ * dashboards work. Only the methods in the server's table are counted, so clients cannot create new label values.
  *
  *   grpc_server_started_total      calls started
  *   grpc_server_handled_total      calls completed, also by grpc_code ("Canceled" if the client left first)

@@ -12,12 +12,13 @@
 
 #define DAY_S (24 * 60 * 60)
 #define NEAR_S (30 * DAY_S)
-/* Client certificates with a shorter lifetime cause no warning. Those of logins and workloads last for hours and are
- * renewed automatically. */
+/* Client certificates with a shorter lifetime cause no warning. The certificates of logins and workloads last for hours
+ * and are renewed automatically. */
 #define CLIENT_LIFE_S (7 * DAY_S)
 /* Maximum number of warnings per day, however many clients connect. */
 #define WARNINGS_MAX 256u
-/* An edge checks each of its clients every 30 seconds. */
+/* Length of one window for tracking the earliest expiry of client certificates. It is twice the 30 seconds in which an
+ * edge checks each of its clients. */
 #define WINDOW_MS 60000
 
 static struct {

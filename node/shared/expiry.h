@@ -13,17 +13,17 @@ bool expiry_is_near(struct validity certificate, int64_t now_s);
 
 /* Returns the time for checking certificates, in milliseconds since 1970. `cluster_ms` is 0 if unknown.
  *
- * Normally this is the wall clock. If that differs from cluster time by more than a day, it was stepped, and cluster
- * time is used. However, if only the wall clock is within the validity of this node's certificate `own`, the cluster
- * started with wrong clocks, and the wall clock is used. */
+ * The result is normally the wall clock. A wall clock that differs from cluster time by more than a day is assumed to
+ * be wrong, and cluster time is used instead. However, if only the wall clock is within the validity of this node's
+ * certificate `own`, the cluster started with wrong clocks, and the wall clock is used. */
 int64_t expiry_time_ms(struct validity own, int64_t cluster_ms, int64_t wall_ms);
 
 /* Logs a warning if the certificate expires soon. `whose` is the file name for a local certificate, and otherwise a
  * principal. */
 void expiry_warn_if_near(enum expiry kind, const char *whose, struct validity certificate);
 
-/* Returns the seconds until the first certificate of the clients seen in the last minutes expires, or 0 if there were
- * none. */
+/* Returns the seconds until the earliest expiry among the certificates of the clients that were connected in the last
+ * one or two minutes. Returns 0 if there were no clients. */
 int64_t expiry_clients_left_s(void);
 
 #endif

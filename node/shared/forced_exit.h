@@ -1,6 +1,6 @@
 /* Exits a process whose threads cannot all be joined, because one of them hangs in the kernel. This is safe at any
- * time. Acknowledged writes are on the disks of a majority, and callers retry the others with the same request_id, as
- * after a power loss. */
+ * time. Acknowledged writes are on the disks of a majority, and callers retry unacknowledged writes with the same
+ * request_id, as after a power loss. */
 #ifndef LAPSE_NODE_SHARED_FORCED_EXIT_H
 #define LAPSE_NODE_SHARED_FORCED_EXIT_H
 

@@ -11,12 +11,13 @@
 
 /* jemalloc reads these options before main().
  *
- * There is one arena, because more would leave more huge pages half empty. Threads rarely contend for it, since each
- * has its own cache.
+ * There is one arena, because more arenas would leave more huge pages half empty. Threads rarely contend for it, since
+ * each has its own cache.
  *
  * Freed memory is retained, because returning it page by page, as jemalloc does after ten seconds, would split the huge
- * pages. It must therefore be reused. Grants are allocated in blocks of one page, which jemalloc by default takes
- * neither from a free extent 64 times as large nor from former blocks of 8 MiB. */
+ * pages. The retained memory must therefore be reusable for grants, which are allocated in blocks of one page. By
+ * default, jemalloc takes such a block neither from a free extent 64 times as large nor from a freed block of 8 MiB.
+ * The last two options remove these restrictions. */
 const char *malloc_conf = "thp:always,metadata_thp:auto,narenas:1,dirty_decay_ms:-1,muzzy_decay_ms:-1,"
                           "lg_extent_max_active_fit:63,oversize_threshold:0";
 
@@ -43,7 +44,7 @@ static uint64_t kept_bytes(void)
     return (read_statistic(dirty) + read_statistic(muzzy)) * read_statistic("arenas.page");
 }
 
-/* jemalloc's statistics are only as fresh as its last epoch. */
+/* Refreshes jemalloc's statistics, which are cached until its "epoch" control is written. */
 static void refresh_statistics(void)
 {
     uint64_t epoch = 1; /* The value is ignored. */

@@ -1,9 +1,9 @@
 /* Statistics and control of this process's allocator.
  *
  * A node's state is large and accessed randomly, so the CPU's TLB cannot cover it with small pages. lapsed therefore
- * uses jemalloc with huge pages where the kernel allows them. This gives a quarter more writes per second and costs a
- * few MB (docs/design/store.md#memory). The environment variable MALLOC_CONF overrides this without a rebuild. Builds
- * with a sanitizer that has its own malloc use that one. */
+ * uses jemalloc with huge pages where the kernel allows them. Huge pages give a quarter more writes per second and cost
+ * a few MB (docs/design/store.md#memory). The environment variable MALLOC_CONF overrides these options without a
+ * rebuild. Builds with a sanitizer that has its own malloc use the sanitizer's malloc. */
 #ifndef LAPSE_NODE_SHARED_HEAP_H
 #define LAPSE_NODE_SHARED_HEAP_H
 

@@ -34,8 +34,8 @@ static void on_wake(struct async_notify *notify)
         take_all(mailbox);
     while (mailbox->taken != NULL && uv_hrtime() < until_ns)
         run_first(mailbox);
-    /* Wake again even if the earlier mails are finished, because this wake-up may have been for mails posted after
-     * them. */
+    /* Wake the loop again if mails remain. Do so also if this run only finished the mails left over from the previous
+     * iteration, because the wake-up that it consumed may have been for newer mails. */
     if (was_left || mailbox->taken != NULL)
         async_notify_send(notify);
 }

@@ -1,6 +1,6 @@
-/* A mailbox is a bounded queue of messages (mails) between loops. They run on the receiving loop, in the order in which
- * they were posted. After LIMIT_TURN_NS, the remaining ones wait for the loop's next iteration, so that its other work
- * can run.
+/* A mailbox is a bounded queue of messages (mails) between loops. The mails run on the receiving loop, in the order in
+ * which they were posted. Once mails have run for LIMIT_TURN_NS, the remaining mails wait for the loop's next
+ * iteration, so that its other work can run.
  *
  * Apart from mail, only the event ring, the renewal gates (renewal_gate.h) and the metrics are shared between threads.
  * A mail is embedded in the object that it carries, and the receiver owns it from the moment it is posted. */
@@ -24,9 +24,11 @@ struct mailbox {
     pthread_mutex_t lock;
     struct mail *head, **tail;
     uint32_t waiting, max;
-    bool is_woken;      /* A wake-up was sent for the mails in `head`. */
-    enum metric gauge;  /* Counts the waiting mails in all mailboxes of this kind. */
-    struct mail *taken; /* Private to the loop. These mails run before those in `head`, and are no longer counted. */
+    bool is_woken;     /* A wake-up was sent for the mails in `head`. */
+    enum metric gauge; /* Counts the waiting mails in all mailboxes of this kind. */
+    /* Mails that the loop has dequeued but not run yet. They run before those in `head`, and do not count against the
+     * limit. Only the loop accesses this list. */
+    struct mail *taken;
 };
 
 /* Initializes a mailbox, which keeps the loop alive until mailbox_close. Call it on the loop's thread, or before the
@@ -39,7 +41,8 @@ bool mailbox_post(struct mailbox *mailbox, struct mail *mail);
  * share one wake-up. */
 bool mailbox_add(struct mailbox *mailbox, struct mail *mail);
 void mailbox_wake(struct mailbox *mailbox);
-/* Posts a mail without a limit. Use it for responses, whose number the requests already bound. Any thread. */
+/* Posts a mail without a limit. Use it for responses, whose number is already bounded by the number of requests. Any
+ * thread. */
 void mailbox_answer(struct mailbox *mailbox, struct mail *mail);
 /* Runs the remaining mails and closes the handle. Call it on the loop's thread, after the last post. */
 void mailbox_close(struct mailbox *mailbox);

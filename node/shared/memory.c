@@ -68,7 +68,7 @@ static bool find_cgroup_path(const struct memory *memory, bool unified, char pat
     return found;
 }
 
-/* A container may see only the part of the hierarchy below `mounted`. */
+/* A container may see only the part of the hierarchy below `mounted`, which is the root of the mount. */
 static void add_cgroup(struct memory *memory, bool unified, const char *mounted, const char *mount_point)
 {
     struct memory_cgroup cgroup = {.unified = unified};
@@ -127,7 +127,7 @@ static uint64_t pick_smaller(uint64_t a, uint64_t b)
 static void check_cgroup(const char *path, bool unified, struct memory_use *least)
 {
     uint64_t max = unified ? pick_smaller(read_number(path, "memory.max", "", UINT64_MAX),
-                                     read_number(path, "memory.high", "", UINT64_MAX))
+                                          read_number(path, "memory.high", "", UINT64_MAX))
                            : read_number(path, "memory.limit_in_bytes", "", UINT64_MAX);
     /* Version 1 represents "no limit" by a huge number. */
     if (max >= INT64_MAX / 2)

@@ -21,7 +21,7 @@ struct memory {
     uint64_t setting;       /* limits.memory-bytes, or 0 if unset. */
     struct memory_cgroup {
         char path[MEMORY_PATH]; /* Path of this process's cgroup. */
-        size_t top;             /* Length of the topmost cgroup's path. */
+        size_t top;             /* Length of the prefix of `path` that names the topmost visible cgroup. */
         bool unified;           /* The cgroup is version 2. */
     } cgroups[2];
     uint32_t n_cgroups;

@@ -10,9 +10,10 @@
 
 #include "base/fair_queue.h"
 
-/* A delayed principal gets one part in this many of the thread's time. */
+/* A principal that is being delayed gets 1/PACED_QUEUE_SHARE of the thread's time. */
 #define PACED_QUEUE_SHARE 8
-/* Maximum delay. The time that a call took includes any time for which the thread was descheduled. */
+/* Maximum delay of a principal after one call. The cap is needed because a call's measured duration includes any time
+ * for which the thread was descheduled. */
 #define PACED_QUEUE_DELAY_US_MAX (100 * 1000ll)
 /* A delay up to this length is deferred and added to the next one, because timers have a resolution of a millisecond. */
 #define PACED_QUEUE_SLACK_US 1000

@@ -1,5 +1,5 @@
-/* Allows an edge to renew the leases of enforcement points without a call to the core
- * (docs/design/leases.md#renewals-on-edge-threads).
+/* A gate is a per-stream switch that allows an edge thread to renew the leases of enforcement points without a call to
+ * the core (docs/design/leases.md#renewals-on-edge-threads).
  *
  *   core (lease_node.c)                          edge (core_point.c)
  *     renewal_source_set: node lease, time  -->
@@ -7,8 +7,8 @@
  *     renewal_gate_close: the last expiry   <--    the gate and the node lease, and records the renewal's expiry
  *     ... and only then reports to the leader
  *
- * Thus no renewal is issued between the core's decision and its report, however long either thread is delayed. A gate's
- * refusal is not final: the edge then forwards the ping to the core.
+ * Thus no renewal is issued between the core's decision to stop renewals and its report to the leader, however long
+ * either thread is delayed. If a gate issues no renewal, the edge forwards the ping to the core.
  *
  * Times are microseconds on the boot clock. All functions are thread-safe. A gate's lock is acquired before the
  * source's. */
@@ -47,7 +47,8 @@ struct renewal_gate {
 };
 
 struct renewal {
-    uint32_t ttl_ms; /* How long the point may decide, counted from its ping. 0 if the lease was not renewed. */
+    /* How long the point may use its cached grants, counted from its ping. 0 if the lease was not renewed. */
+    uint32_t ttl_ms;
     int64_t time_us; /* Upper bound of cluster time when the ping was received, or 0 if unknown. */
 };
 
@@ -56,8 +57,8 @@ void renewal_gate_init(struct renewal_gate *gate, struct renewal_source *source)
 /* Opens the gate. Pings then get renewals of `ttl_ms`, which must be positive. Each renewal is recorded as lasting
  * `runs_us`. */
 void renewal_gate_open(struct renewal_gate *gate, uint32_t ttl_ms, int64_t runs_us);
-/* Closes the gate, so that no renewal is issued after the return. Returns the expiry of the last one, or INT64_MIN if
- * there was none. */
+/* Closes the gate, so that no renewal is issued after the return. Returns the expiry of the last renewal, or INT64_MIN
+ * if there was none. */
 int64_t renewal_gate_close(struct renewal_gate *gate);
 /* Renews the lease, if possible, in response to a ping that has been received. The renewal counts as issued on
  * return. */

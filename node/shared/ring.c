@@ -22,7 +22,7 @@ struct ring {
     bool has_base_head;
     uint64_t newest;
     uint64_t news_for_points;
-    uint64_t news_revision; /* Revision of the newest event counted in `news_for_points`. */
+    uint64_t news_revision; /* Revision of the newest event that points need at once (see ring_news_for_points). */
     int64_t confirmed_ms;   /* See ring_confirm. */
 };
 

@@ -19,7 +19,7 @@
 struct ring_event {
     _Atomic(uint32_t) refs;
     uint64_t revision;
-    uint64_t barrier;   /* The barrier for the access that the event ended, or 0. */
+    uint64_t barrier;   /* The barrier that tracks the end of the access that this event reports, or 0. */
     int64_t applied_us; /* clock_boot_us(), set by the code that appends the event. */
     enum store_event_type type;
     enum grant_state state; /* 0 if the event is not about a grant. */
@@ -67,12 +67,12 @@ enum ring_status ring_read(struct ring *ring, uint64_t epoch, uint64_t *revision
 bool ring_head(struct ring *ring, uint64_t epoch, uint64_t revision, struct chain_head *head);
 
 /* Returns a number that changes when the ring is reset, or when an event is appended that enforcement points need at
- * once. The other events originate from the points themselves. Waking each of thousands of points for them would have a
- * quadratic cost. */
+ * once. Events that the points themselves cause, such as registrations and receipts, do not change the number. Waking
+ * every point for every such event would have a cost that is quadratic in the number of points. */
 uint64_t ring_news_for_points(struct ring *ring);
-/* Moves a point's cursor to the newest event if no event after it counts for ring_news_for_points. Otherwise each of n
- * points would read the registrations and receipts of all n. Returns false if the cursor is unchanged, so continue with
- * ring_read. */
+/* Moves a point's cursor to the newest event if points need none of the events after the cursor (see
+ * ring_news_for_points). Otherwise each of n points would read the registrations and receipts of all n points. Returns
+ * false if the cursor is unchanged, in which case the caller continues with ring_read. */
 bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision);
 
 /* Records that the ring holds every event that the cluster committed before `boot_ms` (clock_boot_ms). Call it when a

@@ -13,7 +13,8 @@ void side_file_open(struct side_file *file, struct disk *disk, const char *name,
 
 lapse_result side_file_read(struct side_file *side, struct lapse_error *error)
 {
-    enum small_file_state state; /* Unused, because copies are detected for the data directory as a whole. */
+    /* Ignored, because a copy is detected for the data directory as a whole, not for this file. */
+    enum small_file_state state;
     lapse_result result = small_file_read(side->disk, side->name, &side->image, &state, error);
     if (result.code == LAPSE_DATA_LOSS)
         log_warn("ignoring the contents of a damaged file in the data directory", LOG_STR("file", side->name));

@@ -77,7 +77,7 @@ static json_t *slack_block(const struct hook_note *note)
                      elements);
 }
 
-/* Link previews are disabled, because Slack would fetch them from the console. */
+/* Link previews are disabled, because Slack would request each linked page from the console. */
 static json_t *slack_message(const struct hook_note *notes, uint32_t n)
 {
     json_t *blocks = json_array();
@@ -139,7 +139,7 @@ static json_t *teams_message(const struct hook_note *notes, uint32_t n)
 
 /* --- Digest ------------------------------------------------------------------------------------------------------- */
 
-/* Removes a note, whose event is then only counted. */
+/* Removes the description of one event from the message, so that the event appears only in the summary's counts. */
 static void drop_note(struct hook_digest *digest, uint32_t position)
 {
     digest->others[digest->notes[position].type]++;
@@ -161,7 +161,7 @@ bool hook_digest_add(struct hook_digest *digest, const struct hook_options *hook
         return true;
     digest->n++;
     if (digest->n == HOOK_NOTES_MAX + 1) {
-        /* Drop the notes that require no action. */
+        /* Drop the descriptions of the events that require no action from a person. */
         for (uint32_t i = digest->n_notes; i > 0; i--)
             if (!hook_note_calls(digest->notes[i - 1].type))
                 drop_note(digest, i - 1);

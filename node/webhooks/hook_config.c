@@ -58,8 +58,8 @@ static lapse_result parse_url(const struct setting *setting, const char *value, 
     return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
 }
 
-/* The address is followed by a page's path and embedded in links, so it must contain no character that could end a
- * link. */
+/* Parses the console's address. A page's path is appended to it and the result is embedded in links, so the address
+ * must contain no character that could end a link. */
 static lapse_result parse_console(const struct setting *setting, const char *value, void *config,
                                   struct lapse_error *error)
 {
@@ -195,8 +195,8 @@ static lapse_result get_hook(void *arg, const char *name, uint32_t line, void **
 
 static bool supports_event(enum hook_kind kind, enum store_event_type type)
 {
-    /* These events end a subject's session, and hook_body.c builds a token for each. An offboarding starts with a
-     * lock. */
+    /* These events end a subject's session, and hook_body.c builds a token for each. Locks are included because an
+     * offboarding starts with a lock. */
     if (kind == HOOK_CAEP)
         return type == STORE_EVENT_REVOKED || type == STORE_EVENT_EXPIRED || type == STORE_EVENT_COMPLETED ||
                type == STORE_EVENT_EXHAUSTED || type == STORE_EVENT_LOCKED;

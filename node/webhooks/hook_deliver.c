@@ -38,8 +38,8 @@ static struct curl_slist *header_list(const struct buf *headers)
     return list;
 }
 
-/* Only the status decides. An endless, slow or truncated body does not change it, and resending an accepted event would
- * not help. */
+/* Only the HTTP status determines whether the event was accepted. An endless, slow or truncated response body does not
+ * change the outcome, because resending an accepted event would not help. */
 static void set_outcome(struct http_client *client, CURLcode code, struct hook_delivery *delivery)
 {
     delivery->taken = delivery->status >= 200 && delivery->status < 300;

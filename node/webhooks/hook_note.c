@@ -283,8 +283,8 @@ static const char *last_comment(const json_t *grant)
     return n == 0 ? "" : hook_text(json_array_get(approvals, n - 1), "comment");
 }
 
-/* Returns whether the event is part of a bulk revocation, which has its own event. Its barrier id is then the earlier
- * revision at which that started. */
+/* Returns whether the event is part of a bulk revocation, which has its own event. The event's barrier id is then the
+ * earlier revision at which the bulk revocation started. */
 static bool is_one_of_many(const struct hook_event *event)
 {
     int64_t barrier = hook_number(event->value, "barrier_id");
@@ -317,7 +317,8 @@ static bool write_grant(struct hook_note *note, const struct hook_event *event, 
 
 /* --- Other events ------------------------------------------------------------------------------------------------- */
 
-/* Skips the locks of logins, which every terminated login leaves, and of leavers, whose DISABLED event has a note. */
+/* Describes a lock event. Skips the lock that every terminated login leaves behind, and the lock of a leaver, whose
+ * DISABLED event is reported instead. */
 static bool write_lock(struct hook_note *note, const struct hook_event *event)
 {
     const json_t *lock = json_object_get(event->value, "lock");
@@ -340,7 +341,8 @@ static bool write_bulk_revocation(struct hook_note *note, const struct hook_even
     const json_t *bulk = json_object_get(event->value, "bulk_revocation");
     int64_t grants = hook_number(bulk, "grants");
     char text[64];
-    if (grants == 0 || *hook_text(bulk, "task_id") != '\0') /* The end of the task reports it. */
+    /* A task's bulk revocation is reported with the end of the task. */
+    if (grants == 0 || *hook_text(bulk, "task_id") != '\0')
         return false;
     add_identifier(note, hook_text(bulk, "by"));
     (void)snprintf(text, sizeof text, " revoked %" PRId64 " grant%s at once", grants, grants == 1 ? "" : "s");
@@ -419,7 +421,8 @@ static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *
     return true;
 }
 
-/* Skips people who never logged in, because they lose nothing, and those in a hold, which is reported itself. */
+/* Describes a leaver's event. Skips people who never logged in, because they lose no access. Also skips people in a
+ * hold (a mass revocation that awaits confirmation), because the hold is reported separately. */
 static bool write_leaver(struct hook_note *note, const struct hook_event *event)
 {
     const json_t *leaver = json_object_get(event->value, "leaver");
@@ -437,7 +440,7 @@ static bool write_leaver(struct hook_note *note, const struct hook_event *event)
     return true;
 }
 
-/* A denial or revocation in a task is reported with its grant. */
+/* Describes a task's event. A denial or revocation within a task is reported with the event of its grant instead. */
 static bool write_task(struct hook_note *note, const struct hook_event *event, const char *console)
 {
     const json_t *task = json_object_get(event->value, "task"), *refusals = json_object_get(task, "refusals");

@@ -6,8 +6,8 @@
  *   Who can approve: group:dba
  *   Open in the console                          or, without a console, the command to type
  *
- * A note is a sequence of runs, each marked with the origin of its text. A chat can therefore show untrusted text
- * literally, so that it mentions no user and forges no link (hook_chat.h). This module does no I/O. */
+ * A note is a sequence of text fragments (runs), each marked with the origin of its text. A chat can therefore show
+ * untrusted text literally, so that it mentions no user and forges no link (hook_chat.h). This module does no I/O. */
 #ifndef LAPSE_NODE_WEBHOOKS_HOOK_NOTE_H
 #define LAPSE_NODE_WEBHOOKS_HOOK_NOTE_H
 
@@ -47,7 +47,7 @@ bool hook_note_calls(enum store_event_type type);
 /* Returns the plural noun for events of this type, such as "revocations", or NULL if chats never report them. */
 const char *hook_note_plural(enum store_event_type type);
 
-/* Adds a run. Untrusted text is sanitized and truncated. */
+/* Appends one fragment (run) to the note. Untrusted text is sanitized and truncated. */
 void hook_note_add(struct hook_note *note, enum hook_run_kind kind, const char *text);
 
 #endif

@@ -1,8 +1,8 @@
 /* DIR/audit/catalog.db lists the segments, the gaps, and the public keys of all nodes.
  *
- * A record in a gap may exist, and every other record exists and is durable. A gap is written and synced before the
- * records that follow it, and is shortened only after its records have been synced. Every change is on disk when its
- * function returns. See sqlite_file.h for the errors. */
+ * A gap is a range of revisions whose records may be missing. Every record outside the gaps exists and is durable. A
+ * gap is written and synced before the records that follow it, and is shortened only after its records have been
+ * synced. Every change is on disk when its function returns. See sqlite_file.h for the errors. */
 #ifndef LAPSE_NODE_AUDIT_DB_AUDIT_CATALOG_H
 #define LAPSE_NODE_AUDIT_DB_AUDIT_CATALOG_H
 
@@ -32,8 +32,8 @@ struct audit_catalog_key {
 struct audit_catalog {
     struct sqlite_file file;
     uint64_t segment_records; /* Number of revisions per segment. */
-    uint64_t oldest;          /* Earlier records are no longer retained. */
-    struct chain_head before; /* The hash before `oldest`. */
+    uint64_t oldest;          /* Revision of the oldest retained record. */
+    struct chain_head before; /* The hash of the record before `oldest`. */
 };
 
 /* `segment_records` applies to a new catalog; an existing one keeps its own. */
@@ -62,7 +62,7 @@ lapse_result audit_catalog_gaps(struct audit_catalog *catalog, struct audit_gap 
 /* Adds one gap. */
 lapse_result audit_catalog_add_gap(struct audit_catalog *catalog, const struct audit_gap *gap,
                                    struct lapse_error *error) LAPSE_MUST_USE;
-/* Replaces all gaps with these. */
+/* Replaces all gaps in the catalog with the `n` gaps in `gaps`. */
 lapse_result audit_catalog_set_gaps(struct audit_catalog *catalog, const struct audit_gap *gaps, uint32_t n,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -54,7 +54,8 @@ lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struc
     struct audit_catalog_segment segment;
     uint64_t first = audit_db_first(db, revision);
     lapse_result result = audit_catalog_next(&db->catalog, first, &segment, error);
-    /* A closed segment is fetched again against its last hash. */
+    /* Store the expected hash of a closed segment's last record, so that the segment can be fetched again and verified
+     * against that hash. */
     if (lapse_is_ok(result) && segment.first == first && segment.is_closed && revision == audit_db_last(db, revision)) {
         segment.head = *head;
         segment.is_verified = false;
@@ -120,8 +121,8 @@ static lapse_result set_rest_aside(struct audit_db *db, uint64_t first, int64_t 
     return result;
 }
 
-/* Returns whether the record after the segment follows from the segment's recorded hash, against which it would be
- * fetched again. */
+/* Returns whether the first record after the segment follows from the catalog's hash of the segment's last record. That
+ * hash must be correct, because a refetched segment is verified against it. */
 static bool is_followed(struct audit_db *db, const struct audit_catalog_segment *segment)
 {
     struct audit_segment *next = NULL;
@@ -254,7 +255,8 @@ lapse_result audit_db_hash(struct audit_db *db, uint64_t revision, struct chain_
 {
     struct audit_segment *segment = NULL;
     lapse_result result = lapse_ok();
-    if (revision + 1 == db->catalog.oldest) { /* Before the very first record, it is all zeros. */
+    /* For revision 0, which precedes the first record, the hash is all zeros. */
+    if (revision + 1 == db->catalog.oldest) {
         *head = db->catalog.before;
         return result;
     }
@@ -365,7 +367,7 @@ lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct 
         result = audit_segment_fix(segment, error);
     if (!lapse_is_ok(result))
         return audit_db_record_damage(db, first, false, result);
-    close_segment(db, 0); /* It is the most recently used segment. */
+    close_segment(db, 0); /* The segment to close is at index 0, because it was used most recently. */
     if (db->unsynced == first)
         db->unsynced = 0;
     return audit_catalog_put(&db->catalog, &known, error);
@@ -428,7 +430,8 @@ lapse_result audit_db_set_old_aside(struct audit_db *db, uint64_t oldest, int64_
     return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
 }
 
-/* The files are deleted last. Those left by a crash are deleted at the next start. */
+/* The segment files are deleted after the catalog is updated. Files that a crash leaves behind are deleted at the next
+ * start. */
 lapse_result audit_db_forget(struct audit_db *db, uint64_t oldest, const struct chain_head *before,
                              struct lapse_error *error)
 {
@@ -458,8 +461,8 @@ static void list_file(const struct audit_db *db, uint64_t first, const char *pat
         listing->result = audit_catalog_put(&listing->db->catalog, &segment, listing->error);
 }
 
-/* Rebuilds a lost catalog from the existing segments. They are trusted only as far as they lead to the log's hash, so
- * all are verified and closed again. */
+/* Rebuilds a lost catalog from the existing segments. The segments are trusted only if their hash chain leads to the
+ * hash from the Raft log, so all of them are verified and closed again. */
 static lapse_result list_again(struct audit_db *db, struct lapse_error *error)
 {
     struct listing listing = {.db = db, .result = lapse_ok(), .error = error};

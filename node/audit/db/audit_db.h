@@ -47,8 +47,8 @@ void audit_db_close(struct audit_db *db); /* Accepts NULL. */
 /* Return the first and the last revision of the segment that contains `revision`. */
 uint64_t audit_db_first(const struct audit_db *db, uint64_t revision);
 uint64_t audit_db_last(const struct audit_db *db, uint64_t revision);
-/* Gets the segment that contains `revision`, or NULL if it does not exist. It stays open until AUDIT_DB_OPEN others
- * were requested. */
+/* Gets the segment that contains `revision`, or NULL if it does not exist. The segment stays open until AUDIT_DB_OPEN
+ * other segments have been requested. */
 lapse_result audit_db_segment(struct audit_db *db, uint64_t revision, struct audit_segment **segment,
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* Gets the revision of the newest record, or 0 if there has never been one. */
@@ -70,9 +70,9 @@ lapse_result audit_db_add(struct audit_db *db, const struct audit_record *record
 lapse_result audit_db_commit(struct audit_db *db, bool durable, struct lapse_error *error) LAPSE_MUST_USE;
 void audit_db_rollback(struct audit_db *db);
 
-/* These two functions close the segment that starts at `first`, which must be complete. Each call of the first builds
- * one index, and sets `*left` to the number still missing. Call the second when none is missing and no other connection
- * has the segment open. */
+/* These two functions close the segment that starts at `first`, which must be complete. Each call of
+ * audit_db_index_segment builds one index, and sets `*left` to the number still missing. Call audit_db_close_segment
+ * when no index is missing and no other connection has the segment open. */
 lapse_result audit_db_index_segment(struct audit_db *db, uint64_t first, uint32_t *left,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct lapse_error *error) LAPSE_MUST_USE;
@@ -91,14 +91,17 @@ uint64_t audit_db_bytes(const struct audit_db *db);
 lapse_result audit_db_record_damage(struct audit_db *db, uint64_t revision, bool affects_later, lapse_result result);
 /* Returns a revision in the segment in which a reader has just got DATA_LOSS, or 0 if it was in the catalog. */
 uint64_t audit_db_suspect(const struct audit_db *db);
-/* Reports that record `revision` should have this hash, according to the records after it. Returns DATA_LOSS. If the
- * record is the last of a closed segment, stores the hash, by which the segment can be fetched again. */
+/* Reports that record `revision` is damaged, because the later records require it to have the hash `head`. Returns
+ * DATA_LOSS. If the record is the last of a closed segment, stores `head`, against which the segment is verified when
+ * it is fetched again. */
 lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struct chain_head *head,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Renames the files that `damage` identifies to FILE.bad-`stamp`. A closed segment's last hash is known, so it becomes
- * a gap and all other segments stay. Otherwise the database is truncated where the damage starts. */
+/* Renames the files that `damage` identifies to FILE.bad-`stamp`. A damaged closed segment becomes a gap, because its
+ * last hash is known, and all other segments stay. For any other damage, the database is truncated where the damage
+ * starts. */
 lapse_result audit_db_set_aside(struct audit_db *db, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
-/* Sets the catalog aside, which must be closed. It is rebuilt from the existing segments. */
+/* Renames the catalog, which must be closed, to FILE.bad-`stamp`. A new catalog is then built from the existing
+ * segments. */
 lapse_result audit_db_set_catalog_aside(const char *dir, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

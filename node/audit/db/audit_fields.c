@@ -1,5 +1,5 @@
-/* Extracts the columns of a record from its event. An event contains at most one message about its object, and a table
- * maps that message's fields to columns. */
+/* Extracts the columns of a record from its event. An event contains at most one nested message, such as a grant or a
+ * lock, and a table maps that message's fields to columns. */
 #include "node/audit/db/audit_fields.h"
 
 #include "base/check.h"
@@ -19,11 +19,11 @@ enum {
     PROBE_REPORT_RESOURCE = 3,
 };
 
-/* Event types. An event's type is encoded before its object. */
+/* Values of an event's type. The type is encoded before the event's nested message, such as a grant. */
 #define TYPE_REQUESTED 1u
 #define TYPE_ACTIVATED 3u
 
-/* For each message, the field number of each column, or 0 if it has none. */
+/* For each nested message of an event, the number of the field that supplies each column, or 0 if no field does. */
 static const struct about {
     uint32_t message;
     uint32_t grant, subject, resource, link;

@@ -1,12 +1,13 @@
-/* The fields by which a record is found, extracted from its encoded event. Local records and those from peers are
- * treated alike, so the columns can be verified against the hashed bytes. The functions are pure. */
+/* The fields by which a record is found, extracted from its encoded event. The columns of local and of fetched records
+ * are both derived from the event, so they can be verified against the hashed bytes. The functions are pure. */
 #ifndef LAPSE_NODE_AUDIT_AUDIT_FIELDS_H
 #define LAPSE_NODE_AUDIT_AUDIT_FIELDS_H
 
 #include "base/bytes.h"
 #include "base/limits.h"
 
-/* A RECEIPTS event may refer to as many barriers as it has receipts. */
+/* Maximum number of links (ids of related objects) in one record. A RECEIPTS event may refer to as many barriers as it
+ * has receipts. */
 #define AUDIT_LINKS_MAX LIMIT_RECEIPTS_PER_COMMAND
 
 struct audit_fields {
@@ -23,10 +24,11 @@ struct audit_fields {
     uint32_t n_links;
 };
 
-/* Returns the link stored with a grant that extends this one. It is greater than any revision. Two grants may have the
- * same link. */
+/* Returns the link (a lookup key) that is stored with the activation of a grant that extends `grant`. The value is
+ * greater than any revision. Two grants may have the same link. */
 uint64_t audit_extension_link(const uint8_t grant[16]);
-/* Returns the link stored with the requests of a task. It is greater than any extension link. */
+/* Returns the link (a lookup key) that is stored with the grant requests of a task. The value is greater than any
+ * audit_extension_link(). */
 uint64_t audit_task_link(const uint8_t task[16]);
 
 /* Extracts the fields. Returns INVALID_ARGUMENT unless `event` is a well-formed lapse.v1.Event with a revision and a
@@ -40,7 +42,8 @@ struct audit_end {
     struct slice parent, task; /* Grant ids as strings. */
     struct slice ended_by, reason;
     int64_t deadline_ms;
-    /* The id of the barrier by which points had to confirm this end; 0 if it needs no confirmation. */
+    /* The id of the barrier that tracks the points' confirmations of the grant's end, or 0 if no confirmation is
+     * needed. */
     uint64_t barrier;
     /* Fields of the event's bulk revocation. */
     uint64_t bulk_revocation;
@@ -48,8 +51,8 @@ struct audit_end {
 };
 void audit_end_read(struct slice event, struct audit_end *end);
 
-/* Whether an event is about the viewer's own grant. A bulk revocation is AUDIT_OTHERS if its filter names another
- * principal. */
+/* Whether an event is about a grant of `viewer`, a caller that may read only its own records. A bulk revocation is
+ * AUDIT_OTHERS if its filter names another principal. */
 enum audit_owner { AUDIT_NO_OWNER, AUDIT_OWN, AUDIT_OTHERS };
 enum audit_owner audit_owner_of(struct slice event, struct slice viewer);
 

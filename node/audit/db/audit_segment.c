@@ -9,7 +9,7 @@
 #define VERSION 1
 
 /* Records are inserted in revision order, which is also their order in the file. The columns that filters read precede
- * the event, which may continue on overflow pages. */
+ * the event column, because a large event continues on SQLite overflow pages. */
 static const char schema[] =
     "CREATE TABLE records(revision INTEGER PRIMARY KEY, epoch INTEGER NOT NULL, time_ms INTEGER NOT NULL,"
     " type INTEGER NOT NULL, actor TEXT, grant_id BLOB, subject TEXT, resource TEXT, event BLOB NOT NULL,"

@@ -3,8 +3,8 @@
  *   being written ---------------------------> closed
  *   WAL mode, only the primary key             all indexes, a single file, never changed again
  *
- * Adding a record to a table without indexes is five times cheaper, and building them at the end costs less than
- * maintaining them (docs/design/audit.md#the-database). See sqlite_file.h for the errors. */
+ * Adding a record to a table without indexes is five times cheaper, and building the indexes when the segment is closed
+ * costs less than maintaining them (docs/design/audit.md#the-database). See sqlite_file.h for the errors. */
 #ifndef LAPSE_NODE_AUDIT_DB_AUDIT_SEGMENT_H
 #define LAPSE_NODE_AUDIT_DB_AUDIT_SEGMENT_H
 
@@ -30,8 +30,8 @@ struct audit_segment {
     struct sqlite3_stmt *begin, *commit, *add, *link, *hash;
     bool is_written;    /* A transaction is in progress. */
     bool has_grants;    /* audit_segment_grants() has created its table. */
-    uint64_t n_grants;  /* Number of records from which that table was built. */
-    uint64_t in_grants; /* The last revision that it covers. */
+    uint64_t n_grants;  /* Number of records from which audit_segment_grants() has built its table. */
+    uint64_t in_grants; /* The last revision that the table of audit_segment_grants() covers. */
 };
 
 /* Opens a segment. Use SQLITE_FILE_FIXED for a closed one. */
@@ -63,8 +63,8 @@ lapse_result audit_segment_newest(struct audit_segment *segment, uint64_t *revis
 /* Gets a record's hash. Returns NOT_FOUND if there is no such record. */
 lapse_result audit_segment_hash(struct audit_segment *segment, uint64_t revision, struct chain_head *head,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* Sets `*table` to a table with (grant_id, revision, type) for looking up grants. For a closed segment, that is the
- * records table. Otherwise it is a table in this connection's memory, which each call updates. */
+/* Sets `*table` to a table with (grant_id, revision, type) for looking up grants. For a closed segment, `*table` is the
+ * records table. For an open segment, it is an in-memory table of this connection, which each call updates. */
 lapse_result audit_segment_grants(struct audit_segment *segment, const char **table,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 

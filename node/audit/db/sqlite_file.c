@@ -1,5 +1,5 @@
 /* `synchronous` is NORMAL. In WAL mode, commits are then atomic and ordered, but durable only after the next
- * checkpoint. A caller that needs more requests a sync (audit_segment.c). */
+ * checkpoint. A caller that needs a durable commit requests a sync (audit_segment.c). */
 #include "node/audit/db/sqlite_file.h"
 
 #include <errno.h>
@@ -30,7 +30,7 @@ static enum lapse_code code_of(sqlite3 *sqlite, int status)
         return LAPSE_RESOURCE_EXHAUSTED;
     case SQLITE_CORRUPT:
     case SQLITE_NOTADB:
-    case SQLITE_ERROR: /* The statements are correct, so the schema must be missing. */
+    case SQLITE_ERROR: /* The SQL statements are correct, so the file must lack the schema. */
     case SQLITE_CONSTRAINT:
     case SQLITE_MISMATCH:
         return LAPSE_DATA_LOSS;
@@ -74,8 +74,8 @@ static int flags_of(enum sqlite_use use)
     return SQLITE_OPEN_NOMUTEX | mode | (use == SQLITE_FILE_WRITE ? SQLITE_OPEN_CREATE : 0);
 }
 
-/* Records are written and read sequentially. Large pages need a quarter of the system calls. The cache is small,
- * because with one larger than the CPU's cache every page would come from main memory. */
+/* Records are written and read sequentially. Large pages need a quarter as many system calls as SQLite's default pages.
+ * SQLite's page cache is kept small, because if it exceeded the CPU's cache, every page would come from main memory. */
 static lapse_result set_up(struct sqlite_file *file, enum sqlite_use use, struct lapse_error *error)
 {
     (void)sqlite3_busy_timeout(file->sqlite, BUSY_MS);

@@ -15,8 +15,8 @@
 struct sqlite3;
 struct sqlite3_stmt;
 
-/* Interrupts statements at boot time `until_us`, or when `*stop` is true. 0 and NULL disable these. It may change
- * between statements. */
+/* Interrupts statements at boot time `until_us`, or when `*stop` is true. An `until_us` of 0 and a NULL `stop` disable
+ * the respective condition. The limit may be changed between statements. */
 struct sqlite_limit {
     int64_t until_us;
     const _Atomic(bool) *stop;
@@ -30,7 +30,7 @@ struct sqlite_file {
 
 enum sqlite_use {
     SQLITE_FILE_WRITE, /* In WAL mode. Created with mode 0600 if necessary. */
-    SQLITE_FILE_READ,  /* Concurrently with a writer. */
+    SQLITE_FILE_READ,  /* Read-only, while another connection may be writing. */
     SQLITE_FILE_FIXED  /* The file is no longer written. */
 };
 

@@ -74,7 +74,7 @@ static void *run_worker(void *arg)
         ask->issuer = NULL;
         CHECK(pthread_mutex_lock(&desk->lock) == 0);
         oidc_line_done(&desk->line, ask, clock_boot_ms());
-        /* Several requests may have waited for this one. */
+        /* Wake another thread, because completing this request may have unblocked several queued requests. */
         CHECK(pthread_cond_signal(&desk->wake) == 0 && pthread_mutex_unlock(&desk->lock) == 0);
         mailbox_answer(ask->reply_to, &ask->mail);
     }
@@ -92,7 +92,7 @@ static void start_worker(const struct oidc *oidc, struct desk *desk)
         http_client_break_off(&provider_worker->client);
     if (thread_start(&provider_worker->thread, run_worker, provider_worker) == 0)
         desk->n_clerks++;
-    else /* The existing threads do its work. */
+    else /* No thread could be started, so the existing threads handle the request. */
         CHECK(desk->n_clerks > 0);
 }
 
@@ -134,8 +134,8 @@ static uint32_t count_pending(struct desk *desk)
     return n;
 }
 
-/* Returns the issuer's slot, or else a free one. If none is free, evicts the least recently used idle issuer, which may
- * have been removed from the cluster long ago. Returns NULL if all are busy. */
+/* Returns the issuer's slot, or else a free one. If no slot is free, evicts the least recently used idle issuer, which
+ * may have been removed from the cluster long ago. Returns NULL if all issuers have pending requests. */
 static struct desk **find_desk(struct oidc *oidc, struct slice name)
 {
     struct desk **slot = NULL;

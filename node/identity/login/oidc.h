@@ -4,8 +4,8 @@
  *   edge or core loop --oidc_submit()--> a thread of the provider: HTTPS, verify, map --mail--> that loop: ask->mail.run
  *
  * Each provider has its own threads, queue and caches, so an unresponsive one delays no logins through the others. Each
- * request completes within the provider's `timeout`, however many are queued. The queue serves owners round-robin, and
- * renewals have priority (oidc_line.h). */
+ * request completes within the provider's `timeout`, however many are queued. The queue serves the requests' owners
+ * (principals or client networks) round-robin, and renewals have priority (oidc_line.h). */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_OIDC_H
 #define LAPSE_NODE_IDENTITY_LOGIN_OIDC_H
 
@@ -17,18 +17,20 @@
 #include "node/shared/mailbox.h"
 #include "proto/policy/issuer.h"
 
-/* Number of per-owner counters of a provider. Owners with the same remainder share a quota. */
+/* Number of counters with which a provider's queue limits the requests of each owner (a principal or a client network).
+ * Owners that are equal modulo this number share a quota. */
 #define OIDC_SHARES 256u
 
 enum oidc_op {
     OIDC_DESCRIBE,     /* -> authorization_endpoint, the address for browsers */
     OIDC_BEGIN_DEVICE, /* -> device (RFC 8628) */
-    /* An authorization code with PKCE. This and the next three return `identity`, and perhaps a refresh token. */
+    /* Redeems an authorization code with PKCE. CODE, DEVICE, TOKEN and REFRESH return `identity`, and perhaps a refresh
+     * token. */
     OIDC_CODE,
     OIDC_DEVICE,  /* A device code. */
     OIDC_TOKEN,   /* A workload's identity token. Needs no network request while the keys are cached. */
     OIDC_REFRESH, /* A refresh token. Returns the current identity. */
-    OIDC_TRY      /* Tests whether all of these would work, without using the caches. */
+    OIDC_TRY      /* Tests whether logins through the issuer would work, without using the caches. */
 };
 
 /* The consequence of a failure for a login that is being renewed. */
@@ -47,8 +49,8 @@ struct oidc_device {
     uint32_t interval_ms, expires_ms;
 };
 
-/* A request and its response. The caller owns it before oidc_submit, and again from `mail.run` on. The request's slices
- * must stay valid in between. oidc_request_clear() frees the response. Unused fields must be zero. */
+/* A request and its response. The caller owns it before oidc_submit, and again once `mail.run` is called. The request's
+ * slices must stay valid in between. oidc_request_clear() frees the response. Unused fields must be zero. */
 struct oidc_request {
     struct mail mail; /* The caller sets `run`, which is called exactly once on the loop of `reply_to`. */
     struct mailbox *reply_to;
@@ -73,7 +75,8 @@ struct oidc_request {
     int64_t token_until_ms; /* Expiry of the identity token. */
     uint8_t token_fingerprint[SHA256_BYTES]; /* TOKEN: the hash that identifies the token. */
     struct slice
-        /* Empty if there is none. After REFRESH the old token may be invalid, even with OIDC_SILENT. */
+        /* The new refresh token, or empty if the provider returned none. After REFRESH the old token may be invalid,
+         * even if the fault is OIDC_SILENT. */
         new_refresh_token;
     struct slice authorization_endpoint;
     bool has_device; /* DESCRIBE: the provider supports the device flow. */
@@ -102,7 +105,7 @@ void oidc_break_off(struct oidc *oidc);
 void oidc_free(struct oidc *oidc);
 
 /* Queues a request, and copies `issuer`. Never blocks. Any thread. Returns false, without a callback, if the provider's
- * queue or the owner's share of it is full. Report that as RESOURCE_EXHAUSTED. */
+ * queue or the owner's share of it is full. The caller should report a full queue as RESOURCE_EXHAUSTED. */
 bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_request *ask) LAPSE_MUST_USE;
 /* Wipes the secrets and frees the response. */
 void oidc_request_clear(struct oidc_request *ask);

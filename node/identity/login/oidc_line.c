@@ -6,8 +6,8 @@
 #include "base/check.h"
 #include "node/identity/login/limits.h"
 
-/* Retention of exchanged tokens. It exceeds a client's retry period, and the remaining validity of most
- * certificates. */
+/* Time for which a new refresh token is kept for a client that may not have received it. It exceeds a client's retry
+ * period, and the remaining validity of most certificates. */
 #define EXCHANGED_MS (3600LL * 1000)
 #define OTHERS_TURN 4u
 
@@ -95,7 +95,8 @@ void oidc_line_free(struct oidc_line *line)
 bool oidc_line_put(struct oidc_line *line, struct oidc_request *ask)
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
-    /* An owner may hold only as many entries as remain free for the others. */
+    /* An owner (a principal or a client network) may queue another request only while it has fewer requests than the
+     * queue has free entries. */
     if (waiting->by_owner[ask->owner % OIDC_SHARES] >= LIMIT_OIDC_QUEUE - waiting->n)
         return false;
     waiting->by_owner[ask->owner % OIDC_SHARES]++;

@@ -1,11 +1,13 @@
-/* The queue of requests for one provider. It is private to node/identity/login/, and its owner must lock it.
+/* The queue of requests for one provider. It is private to node/identity/login/, and the caller must serialize access
+ * to it.
  *
  *   put --> renewals: round-robin by principal --\
  *       \-> all others: round-robin by network ---+-- take --> in progress -- done --> answered
  *
  * Renewals have priority, because a user who is logged in has more to lose. Every fourth turn goes to the other
- * requests. An owner gets another of the provider's threads only while it uses fewer than are still available. A client
- * that presents forged codes, which take the provider as long as real ones, therefore delays only itself.
+ * requests. A principal or a network gets another of the provider's threads only while it uses fewer threads than are
+ * idle. A client that presents forged codes, which take the provider as long as real ones, therefore delays only
+ * itself.
  *
  * Many providers accept a refresh token only once, so a login has only one renewal in progress at a time. The token
  * that the provider returns is kept for a while, for a client that never received it and presents the old one again. */
@@ -17,15 +19,17 @@
 
 struct oidc_waiting {
     struct fair_queue queue;
-    uint32_t n, by_owner[OIDC_SHARES]; /* Includes the requests in progress. */
+    /* Number of requests, in total and per owner, including the requests in progress. */
+    uint32_t n, by_owner[OIDC_SHARES];
     uint32_t n_in_progress, in_progress_by_owner[OIDC_SHARES];
 };
 
 struct oidc_exchanged {
     uint8_t key[SHA256_BYTES]; /* The login's key. */
-    /* Hashes of the token that the client presented, and of the one sent to the provider. They are often equal. */
+    /* Hashes of the refresh token that the client presented (`shown`), and of the one sent to the provider (`spent`).
+     * They are often equal. */
     uint8_t shown[SHA256_BYTES], spent[SHA256_BYTES];
-    struct slice token; /* The token received in exchange. */
+    struct slice token; /* The new refresh token that the provider returned. */
     int64_t at_ms;      /* Boot time. */
 };
 

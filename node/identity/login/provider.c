@@ -22,8 +22,8 @@ static void unlock_provider(struct provider *provider)
     CHECK(pthread_mutex_unlock(&provider->lock) == 0);
 }
 
-/* Returns whether the cache belongs to this request's URL, which the issuer's document may have changed. The caller
- * must hold the lock. */
+/* Returns whether the cached data belongs to the issuer URL of this request. The URL changes when an operator updates
+ * the issuer. The caller must hold the lock. */
 static bool is_current(const struct turn *turn)
 {
     return slice_equal(slice_str(turn->provider->url), turn->ask->issuer->url);
@@ -261,8 +261,8 @@ lapse_result provider_verify(struct turn *turn, struct slice token, enum token_n
     }
     if (lapse_is_ok(result))
         return result;
-    /* A renewed token has just come from the issuer itself, so a problem with its clock or keys must not terminate the
-     * login. */
+    /* The token of a renewal has just come from the issuer itself, so a problem with the issuer's clock or keys must
+     * not terminate the login. */
     if (ask->op == OIDC_REFRESH && result.code != LAPSE_UNAUTHENTICATED)
         return fail_unreachable(turn, error.message);
     return TURN_FAIL(turn, OIDC_BAD, LAPSE_UNAUTHENTICATED, "%s", error.message);

@@ -22,7 +22,7 @@ struct provider {
     char url[LIMIT_ISSUER_URL + 1];
     json_t *metadata;
     struct token_keys *keys;
-    int64_t metadata_ms, keys_ms; /* Boot time of the latest attempt to fetch them. */
+    int64_t metadata_ms, keys_ms; /* Boot times of the latest attempts to fetch the metadata and the keys. */
 };
 
 /* The state of one request in progress. */
@@ -38,7 +38,7 @@ struct turn {
 #define TURN_FAIL(turn, why, code, ...) ((turn)->ask->fault = (why), lapse_fail(&(turn)->ask->error, code, __VA_ARGS__))
 #define ISSUER_NAME(turn) (int)(turn)->ask->issuer->name.len, (const char *)(turn)->ask->issuer->name.data
 
-/* Sends one HTTP request within the turn's deadline: a POST of `form`, or a GET if it is NULL. Sets `*json` to the
+/* Sends one HTTP request within `turn->deadline_ms`: a POST of `form`, or a GET if it is NULL. Sets `*json` to the
  * response, or to NULL if that is not JSON. Fails with OIDC_SILENT if no complete response arrived. */
 lapse_result provider_fetch(struct turn *turn, const char *url, const struct buf *form, struct curl_slist *headers,
                             json_t **json, long *status) LAPSE_MUST_USE;
@@ -58,7 +58,7 @@ void provider_init(struct provider *provider, const struct oidc_options *options
 /* Runs a request and fills in its response. Several threads may call this at once, each with its own client. */
 void provider_answer(struct provider *provider, struct http_client *client, struct oidc_request *ask);
 void provider_free(struct provider *provider);
-/* Call these before and after a turn. */
+/* Call provider_enter before a thread handles a request, and provider_leave afterwards. */
 void provider_enter(struct turn *turn);
 void provider_leave(struct turn *turn);
 

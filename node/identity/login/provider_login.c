@@ -82,8 +82,9 @@ static lapse_result report_refusal(struct turn *turn, const json_t *answer, long
     const char *more = json_string_value(json_object_get(answer, "error_description"));
     bool of_client = error_code != NULL &&
                      (strcmp(error_code, "invalid_client") == 0 || strcmp(error_code, "unauthorized_client") == 0);
-    /* Some providers reject a removed person without an error code, or with a nonstandard one. 401 normally refers to
-     * the client's secret (RFC 6749, 5.2), so it counts only with a code that indicates otherwise. */
+    /* Some providers reject a removed person without an error code, or with a nonstandard one. Status 401 normally
+     * refers to the client secret (RFC 6749, 5.2), so it counts as a rejection of the person only with an error code
+     * that is not about the client. */
     bool is_rejected =
         error_code == NULL ? status == 400 || status == 403 : (status == 401 || status == 403) && !of_client;
     if (is_rejected && turn->ask->op == OIDC_REFRESH)
@@ -187,8 +188,8 @@ static lapse_result identify_subject(struct turn *turn, const json_t *verified)
     struct oidc_request *ask = turn->ask;
     struct claims claims = claims_of_json(verified);
     struct slice name = ask->issuer->person.name;
-    /* A missing claim may be a typo in the issuer's document, which must not log all users out. An invalid value is
-     * specific to the person. */
+    /* A missing claim may be a typo in the issuer's document, which must not log all users out. An invalid value
+     * affects only this person, so it does terminate the login. */
     if (ask->op == OIDC_REFRESH && !is_missing(&claims, name))
         name = ask->issuer->person.id;
     if (ask->op == OIDC_REFRESH && is_missing(&claims, name))
@@ -339,8 +340,8 @@ static lapse_result begin_device(struct turn *turn)
 
 /* --- Testing an issuer -------------------------------------------------------------------------------------------- */
 
-/* Presents a code that the provider never issued. A provider that accepts this cluster rejects the code, with any
- * error, rather than the client. */
+/* Tests the client ID and secret by presenting a code that the provider never issued. If they are valid, the provider's
+ * error is about the code rather than about the client. */
 static lapse_result try_client(struct turn *turn)
 {
     struct buf form;
@@ -385,7 +386,7 @@ static lapse_result check_kind(struct turn *turn)
     return lapse_ok();
 }
 
-/* Finishes a turn. On success, clears the errors of any failed intermediate attempts. */
+/* Finishes a request. On success, clears the errors of any failed intermediate attempts. */
 static void finish_turn(struct turn *turn, lapse_result result)
 {
     provider_leave(turn);
@@ -399,8 +400,10 @@ static void finish_turn(struct turn *turn, lapse_result result)
 static void try_provider(const struct provider *known, struct http_client *client, struct oidc_request *ask)
 {
     struct provider fresh;
-    struct turn turn = {
-        .provider = &fresh, .client = client, .ask = ask, .deadline_ms = ask->requested_ms + known->options->timeout_ms};
+    struct turn turn = {.provider = &fresh,
+                        .client = client,
+                        .ask = ask,
+                        .deadline_ms = ask->requested_ms + known->options->timeout_ms};
     provider_init(&fresh, known->options, known->trust_domain);
     provider_enter(&turn);
     finish_turn(&turn, try_all(&turn));

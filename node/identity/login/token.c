@@ -191,7 +191,7 @@ static lapse_result check_header(const json_t *header, int *algorithm, struct la
                              "one of these algorithms");
     if (json_object_get(header, "crit") != NULL)
         return REFUSE(error, "the token requires an unsupported extension (crit); configure the issuer to omit it");
-    /* Access and logout tokens have the same issuer and keys. */
+    /* Check the type, because access tokens and logout tokens have the same issuer and keys as identity tokens. */
     if (type != NULL && strcasecmp(type, "JWT") != 0)
         return REFUSE(error, "the token is of type %.32s; send the identity token instead", type);
     return lapse_ok();

@@ -30,13 +30,14 @@ enum token_nonce {
 struct token_terms {
     struct slice issuer, client_id;
     int64_t now_ms;
-    bool person; /* False for a workload, whose `azp` is any party that requested the token. */
+    bool person; /* False for a workload's token, in which `azp` may name any party that requested the token. */
     enum token_nonce nonce;
-    uint8_t key[SHA256_BYTES]; /* `nonce` must be its base64url, without padding. */
+    /* Hash of the client's public key. The token's `nonce` must be this hash in base64url, without padding. */
+    uint8_t key[SHA256_BYTES];
 };
 
-/* Checks everything in a token except the identity. On success the caller owns `*claims`. `keys` may be NULL. The
- * errors are:
+/* Checks everything in a token except the claims that identify the caller. On success the caller owns `*claims`. `keys`
+ * may be NULL. The errors are:
  * - NOT_FOUND if no key among `keys` has signed it.
  * - OUT_OF_RANGE if it has expired or is not valid yet.
  * - UNAUTHENTICATED for any other defect. */

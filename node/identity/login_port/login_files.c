@@ -43,7 +43,8 @@ lapse_result login_files_read(const struct config *config, struct login_files *f
     const struct tls_files shown = login_files_shown(config), signing = login_files_signing(config);
     *files = (struct login_files){0};
     lapse_result result = login_signer_load(signing.certificate, signing.key, &files->signer, error);
-    /* Removing a node invalidates the signer with its ID. */
+    /* The signing certificate must carry this node's ID, because removing a node invalidates the signing certificate
+     * with that node's ID. */
     if (lapse_is_ok(result) && config->node_id != 0 && login_signer_node(files->signer) != config->node_id)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "%s is not the login signer of node %" PRIu64

@@ -1,5 +1,5 @@
-/* The login port's signer, its server certificate, and the CA certificates that it hands out. They are loaded together,
- * and none is used unless all are valid. */
+/* The login port's signing certificate, its server certificate, and the CA certificates that it sends to clients. They
+ * are loaded together, and none is used unless all are valid. */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_PORT_LOGIN_FILES_H
 #define LAPSE_NODE_IDENTITY_LOGIN_PORT_LOGIN_FILES_H
 
@@ -10,8 +10,9 @@
 
 struct login_files {
     struct login_signer *signer;
-    struct buf ca_certificates;       /* PEM */
-    struct https_certificate shown; /* Owned here until the server takes it over. */
+    struct buf ca_certificates; /* PEM */
+    /* The server certificate. This struct owns it until the HTTPS server takes it over. */
+    struct https_certificate shown;
 };
 
 /* Return the files to watch. The results point into `config`. */

@@ -14,13 +14,14 @@
 #include "proto/api/json_call.h"
 
 #define SUSPECT_MS (3600LL * 1000)
-/* The first shares of an issuer are for clients whose number is unbounded: device logins and suspect networks. */
+/* The first fair-queue owner numbers are reserved for clients whose number is unbounded: device logins, and networks
+ * that have presented an invalid credential. */
 #define DEVICE_SHARES 16u
 #define SUSPECT_SHARE 0u
 
 /* --- Requests to the core and to issuers -------------------------------------------------------------------------- */
 
-/* Runs on the core loop, and returns the visit to the HTTPS thread. */
+/* Runs on the core loop, and resumes the suspended request on the HTTPS thread. */
 static void on_answered(struct core_call *call)
 {
     MHD_resume_connection(((struct login_visit *)call->owner)->connection);
@@ -56,9 +57,9 @@ static bool has_client(const struct oidc_request *ask)
 }
 
 /* Returns the request's owner for fair queueing. Forged codes take an issuer as long as real ones, and an attacker with
- * hundreds of addresses would get hundreds of shares of its time. All networks that have presented an invalid
- * credential therefore share one, for an hour or until one of their users logs in or renews. Device codes are issued to
- * any caller, so device logins also get only a few shares. */
+ * hundreds of addresses would get hundreds of shares of the issuer's time. All networks that have presented an invalid
+ * credential therefore get a single share together, for an hour or until one of their users logs in or renews. Device
+ * codes are issued to any caller, so device logins also get only a few shares. */
 static uint32_t owner_of(const struct login_visit *visit)
 {
     uint32_t network = visitor_network(http1_visitor(visit->connection));
@@ -70,8 +71,8 @@ static uint32_t owner_of(const struct login_visit *visit)
     return DEVICE_SHARES + network % (OIDC_SHARES - DEVICE_SHARES);
 }
 
-/* Marks or clears the visit's network as suspect. This runs when the visit is over, because a client may disconnect
- * while the issuer is contacted. */
+/* Marks the client's network as suspect after an invalid credential, or clears the mark after a valid one. This runs
+ * when the request is over, because a client may disconnect while the issuer is contacted. */
 static void update_suspicion(const struct login_visit *visit)
 {
     const struct oidc_request *ask = &visit->ask;
@@ -193,7 +194,7 @@ static lapse_result decode_request(struct login_visit *visit)
     return result;
 }
 
-/* Runs the next step, which either suspends the visit or completes it. */
+/* Runs the next step, which either suspends the request or completes it. */
 static enum MHD_Result run_next_step(struct login_visit *visit)
 {
     login_step step = visit->next;

@@ -14,7 +14,8 @@
 #include "proto/grant/network_list.h"
 #include "proto/lapse/v1/login.pb.h"
 
-/* Size of the table of suspect networks. On a collision, the latest one is kept. */
+/* Size of the table of suspect networks, which have presented an invalid credential. On a collision, the latest network
+ * is kept. */
 #define LOGIN_SUSPECTS 4096u
 
 struct login_suspect {
@@ -28,8 +29,9 @@ struct login_port {
     char trust_domain[LIMIT_PRINCIPAL + 1];
     struct oidc_config oidc_config;
     struct oidc *oidc;
-    struct local_domain_set own;     /* The HTTPS thread's copy of the core's list. */
-    struct tls_watch shown, signing; /* Used on the core loop. */
+    struct local_domain_set own; /* The HTTPS thread's copy of the list of local domains. */
+    /* Watch the files of the server certificate and of the signing certificate. Used on the core loop. */
+    struct tls_watch shown, signing;
     struct https_server https;
     struct network_list load_balancers; /* Constant after the start. */
     struct proxy_protocol proxy_protocol;
@@ -74,7 +76,8 @@ struct login_method {
 extern const struct login_method login_methods[];
 extern const size_t n_login_methods;
 
-/* Suspend the visit until the core or the issuer has responded. `next` is then called, even after an error. */
+/* These functions suspend the request until the core or the issuer has responded. `next` is then called, even after an
+ * error. */
 lapse_result login_call_core(struct login_visit *visit, struct core_call *call, login_step next) LAPSE_MUST_USE;
 lapse_result login_call_issuer(struct login_visit *visit, login_step next) LAPSE_MUST_USE;
 

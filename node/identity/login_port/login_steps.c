@@ -146,8 +146,9 @@ static lapse_result on_committed(struct login_visit *visit)
 
 /* --- Committing the issuer's assertion ---------------------------------------------------------------------------- */
 
-/* The record of the token's owner is kept for as long as any node accepts the token, with an allowance for their clock
- * skew. Unless the issuer's rule lets it outlive the token, the login expires with the token at the latest. */
+/* The store records which client key has used the token. That record is kept for as long as any node accepts the token,
+ * with an allowance for clock skew. Unless the issuer's rule lets the login outlive the token, the login expires with
+ * the token at the latest. */
 static void set_workload(const struct login_visit *visit, struct login *login)
 {
     const struct oidc_request *ask = &visit->ask;
@@ -174,8 +175,8 @@ static struct login login_of(struct login_visit *visit, struct slice subject)
                           .issuer_subject = slice_str(identity->id[0] != '\0' ? identity->id : identity->sub),
                           .sub = slice_str(identity->id[0] != '\0' ? identity->sub : ""),
                           .until_ms = -(requested_ms > 0 ? requested_ms
-                                        : person     ? 12 * HOUR_MS
-                                                     : HOUR_MS),
+                                        : person         ? 12 * HOUR_MS
+                                                         : HOUR_MS),
                           .authenticated_ms = identity->auth_time_ms,
                           .authenticated_by = slice_str(identity->acr),
                           .n_groups = identity->n_groups};
@@ -290,7 +291,7 @@ static lapse_result on_renewed(struct login_visit *visit)
 
 /* Returns whether another request may have used the refresh token: an earlier one, or a retry at another node after the
  * client gave up on this one. The provider's rejection then does not show that the account is disabled. A client gains
- * nothing by claiming this, because it gets no certificate. */
+ * nothing by falsely claiming a retry, because it gets no certificate. */
 static bool may_be_duplicate(const struct login_visit *visit)
 {
     const lapse_v1_RenewLoginRequest *request = visit->request;
@@ -421,8 +422,8 @@ static lapse_result describe_cluster(struct login_visit *visit)
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     lapse_result result = PROTO_ENCODE(
         &visit->answer, describe_login_response, .endpoints = slice_str(port->config->login_endpoints),
-        .ca_certificates = buf_slice(&port->files.ca_certificates), .login_addresses = visit->call->scan.login_addresses,
-        .trust_domain = slice_str(port->trust_domain));
+        .ca_certificates = buf_slice(&port->files.ca_certificates),
+        .login_addresses = visit->call->scan.login_addresses, .trust_domain = slice_str(port->trust_domain));
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     return result;
 }

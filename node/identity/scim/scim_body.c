@@ -4,10 +4,11 @@
 #include "node/limits.h"
 #include "node/identity/scim/scim_message.h"
 
-/* Maximum number of objects, lists and commas in a body. Each takes up to 300 bytes when parsed, and a group member has
- * three. */
+/* Maximum number of objects, lists and commas in a body. Each of these takes up to 300 bytes of memory when parsed, and
+ * one group member accounts for three. */
 #define DELIMITERS_MAX (LIMIT_SCIM_GROUP_BODY / 24)
-/* A control character that JSON allows. No name may contain it, and attributes that contain it are not stored. */
+/* The replacement for a character that cannot be parsed. It is a control character that JSON allows. No name may
+ * contain it, and attributes that contain it are not stored. */
 #define UNREADABLE 0x7F
 #define ESCAPE_LEN 6
 

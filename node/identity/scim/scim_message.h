@@ -81,7 +81,8 @@ bool scim_path_parse(enum scim_type type, const char *text, struct scim_path *pa
  * many. */
 struct scim_draft {
     enum scim_type type;
-    json_t *attributes;    /* An object without members. Its keys are spelled as in the schema. */
+    /* A JSON object with all attributes except a group's `members`. Its keys are spelled as in the schema. */
+    json_t *attributes;
     json_t *members;       /* An object that maps each id in the request to whether it is a member afterwards. */
     bool replaces_members; /* Members that the request does not name are removed. */
     bool disables;         /* The request's last value of `active` is false. Also valid after a failure. */
@@ -95,7 +96,7 @@ bool scim_draft_replace(struct scim_draft *draft, const json_t *body, struct sci
 /* Applies the body of a PATCH. `remove` of members with a value removes only those members, as Entra and authentik
  * intend, although RFC 7644 would remove all. */
 bool scim_draft_patch(struct scim_draft *draft, const json_t *body, struct scim_error *error);
-/* Sets external_name, external_id, inactive and attributes. They point into the draft and into `room`, a buffer of
+/* Sets external_name, external_id, inactive and attributes. They point into the draft and into `buffer`, which has
  * LIMIT_SCIM_ATTRIBUTES bytes. Attributes that do not fit are omitted. */
 void scim_draft_resource(const struct scim_draft *draft, struct scim_resource *resource, char *buffer);
 

@@ -18,7 +18,7 @@ static const struct scim_attribute email_parts[] = {{"value"}, {"display"}, {"ty
 static const struct scim_attribute member_parts[] = {{"value", .is_exact = true}, {NULL}};
 static const struct scim_attribute meta_parts[] = {{"resourceType"}, {"created"}, {"lastModified"}, {"location"}, {NULL}};
 
-/* All resources have these, so no schema lists them. */
+/* Number of attributes that all resources have (id, meta and externalId). No schema lists them. */
 #define COMMON_ATTRIBUTES 3
 #define COMMON \
     {"id", .is_exact = true, .is_read_only = true}, \

@@ -70,8 +70,8 @@ static bool authenticate_client(struct scim_visit *visit)
     if (visit->client_name[0] != '\0')
         return true;
     metric_add(METRIC_SCIM_UNAUTHENTICATED, 1);
-    /* A node that has just started or is disconnected may not have a valid token yet. It returns 503, because Entra
-     * pauses for hours after a 401. */
+    /* A node that has just started or is disconnected may not have applied a new SCIM token yet. Such a node returns
+     * 503, because Entra pauses for hours after a 401. */
     if (metric_get(METRIC_READY) == 0)
         return scim_fail(&visit->error, 503, NULL, "this node is not ready: retry later, or use another node");
     return scim_fail(&visit->error, 401, NULL,
@@ -108,13 +108,14 @@ static bool route_request(struct scim_visit *visit, const char *path)
            scim_fail(&visit->error, 405, NULL, "method %.20s is not allowed for this path", method);
 }
 
-/* Charges the request and its body to its token's quota. The quota is per token, because requests with a stolen token
- * may outlast its rotation. */
+/* Charges the request and its body to its token's quota. The quota is per token, so that requests that were started
+ * with a stolen token do not use the quota of the token that replaces it. */
 static bool admit_request(struct scim_visit *visit)
 {
     struct scim_port *port = visit->port;
     const char *length = http1_header(visit->connection, MHD_HTTP_HEADER_CONTENT_LENGTH);
-    /* A user's attributes may be large. A request without Content-Length gets the usual limit. */
+    /* A user's attributes may be large, so a request with Content-Length gets the larger limit for groups. A request
+     * about a user without that header gets the smaller limit. */
     size_t most = visit->type == SCIM_GROUPS || length != NULL ? LIMIT_SCIM_GROUP_BODY : LIMIT_SCIM_USER_BODY;
     uint64_t announced = length != NULL                            ? strtoull(length, NULL, 10)
                          : http1_announces_body(visit->connection) ? most
@@ -128,7 +129,8 @@ static bool admit_request(struct scim_visit *visit)
         n += is_own;
         bytes += is_own ? other->body_max : 0;
     }
-    /* Small bodies are exempt from the total, so that a user can be disabled however many groups are being sent. */
+    /* Small bodies are exempt from the limit on the total size of bodies, so that a user can be disabled however many
+     * groups are being sent. */
     if (n >= LIMIT_SCIM_REQUESTS || (announced > LIMIT_SCIM_USER_BODY && bytes > LIMIT_SCIM_BODIES) ||
         !visitors_work(&port->https.http.visitors, http1_visitor(visit->connection)))
         return scim_fail(&visit->error, 429, NULL, "this SCIM client has too many concurrent requests: retry later");
@@ -182,8 +184,8 @@ static enum MHD_Result send_response(struct scim_visit *visit)
                                                               : visit->id == NULL        ? "GET, POST"
                                                                                          : "GET, PUT, PATCH, DELETE"},
     };
-    /* Log failed changes, because one may leave a leaver with access. A 409 is normal, because SCIM clients search that
-     * way. */
+    /* Log failed changes, because one may leave a leaver with access. Status 409 is not logged, because SCIM clients
+     * test whether a resource exists by trying to create it. */
     if (visit->client_name[0] != '\0' && visit->status >= 400 && visit->status != 409 &&
         strcmp(visit->method, "GET") != 0) {
         metric_add(METRIC_SCIM_FAILED, 1);
@@ -229,7 +231,7 @@ static void *run_request_thread(void *arg)
     set_answer(visit, serve_request(visit));
     if (visit->members > SCIM_MANY_MEMBERS)
         CHECK(pthread_mutex_unlock(&port->large) == 0);
-    MHD_resume_connection(visit->connection); /* This returns the visit to the HTTPS thread. */
+    MHD_resume_connection(visit->connection); /* The HTTPS thread owns the request again from here on. */
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     if (--port->threads == 0)
         CHECK(pthread_cond_signal(&port->idle) == 0);
@@ -373,7 +375,8 @@ lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struc
 {
     struct scim_port *port = mem_calloc(1, sizeof *port);
     const struct tls_files files = files_of(config);
-    /* One network gets at most half of the `working` slots, and all SCIM clients may be in one network. */
+    /* Allow twice the request limit, because one network gets at most half of the `working` slots, and all SCIM clients
+     * may be in one network. */
     const struct http1_options options = {.thread = "scim",
                                           .on_request = on_request,
                                           .on_completed = on_completed,

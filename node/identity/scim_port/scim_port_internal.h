@@ -12,8 +12,8 @@
 #define SCIM_ROOT "/scim/v2"
 /* Fits "https://HOST:PORT/scim/v2". */
 #define SCIM_BASE_SIZE 320
-/* Responses with more members are built one at a time. A member takes 400 bytes until the response is serialized, so
- * all requests at once would take gigabytes. */
+/* Responses with more group members than this are built one response at a time. A member takes 400 bytes until the
+ * response is serialized, so building all such responses at once could take gigabytes. */
 #define SCIM_MANY_MEMBERS 8192u
 
 struct scim_visit;
@@ -25,7 +25,7 @@ struct scim_port {
     struct https_server https;
     uint16_t number;
     LIST_HEAD(, scim_visit) visits; /* Used on the HTTPS thread. */
-    pthread_mutex_t large;          /* Held by the one request whose response has many members. */
+    pthread_mutex_t large;          /* Held while a response with more than SCIM_MANY_MEMBERS group members is built. */
     pthread_mutex_t lock;           /* Protects the following members. */
     pthread_cond_t idle;            /* Signalled when `threads` reaches 0. */
     uint32_t threads;
@@ -53,7 +53,8 @@ struct scim_visit {
 
     /* The response. */
     unsigned status;
-    size_t members; /* Number of members read. Above SCIM_MANY_MEMBERS, the request holds the port's `large`. */
+    /* Number of group members read. Above SCIM_MANY_MEMBERS, the request holds the port's mutex `large`. */
+    size_t members;
     struct scim_error error;
     char *text; /* The body, or NULL. */
     char location[SCIM_BASE_SIZE + 16 + SCIM_ID_LEN], link[SCIM_BASE_SIZE + 64 + 3 * LIMIT_PRINCIPAL];

@@ -25,10 +25,10 @@ struct walk {
     size_t skip;  /* Number of leading objects to skip. */
     uint32_t max; /* Maximum number of objects per read. */
     char last[SCIM_NAME_SIZE];
-    size_t last_len; /* 0 before the first object. */
+    size_t last_len; /* Length of the name of the last object read, or 0 before the first object. */
     uint32_t total;
     bool more;
-    struct buf *out; /* For members, their ids. For resources, including those found by a key, each one as field 1. */
+    struct buf *out; /* The output: the ids of group members, or the encoded resources, each as field 1 of a list. */
 };
 
 static void continue_walk(const struct store *store, const struct scim_client *client, void *arg)
@@ -206,7 +206,7 @@ static bool parse_number(struct scim_visit *visit, const char *text, int64_t lea
            scim_fail(&visit->error, 400, "invalidValue", "startIndex and count must be integers");
 }
 
-/* If the filter requires one id, name or externalId, restricts the walk to the resources that have it. */
+/* If the filter requires one id, name or externalId, restricts the scan to the resources with that value. */
 static void narrow_walk(const struct scim_visit *visit, const struct scim_filter *filter, struct walk *walk,
                         char name_buffer[SCIM_NAME_SIZE])
 {
@@ -219,7 +219,8 @@ static void narrow_walk(const struct scim_visit *visit, const struct scim_filter
         walk->start = scim_resource_name(&resource_path, name_buffer);
     } else if (key.len > 0 && key.len <= LIMIT_SCIM_NAME) {
         walk->kind = OBJECT_SCIM_KEY;
-        walk->start = scim_key_name(&resource_path, name.len > 0 ? SCIM_BY_NAME : SCIM_BY_EXTERNAL_ID, key, name_buffer);
+        walk->start =
+            scim_key_name(&resource_path, name.len > 0 ? SCIM_BY_NAME : SCIM_BY_EXTERNAL_ID, key, name_buffer);
     }
 }
 

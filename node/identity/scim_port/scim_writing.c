@@ -6,7 +6,7 @@
  * LIMIT_SCIM_MEMBERS_PER_COMMAND members. Changes that remove access come first. If the cluster fails in between, the
  * response is 503, and a retry completes the request.
  *
- * As an exception, a request that disables a user does so even if it is otherwise invalid. */
+ * As an exception, a request that disables a user still disables the user if the rest of the request is invalid. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -16,8 +16,8 @@
 #include "node/identity/scim_port/scim_port_internal.h"
 #include "proto/model.h"
 
-/* Maximum number of restarts of a request because another one has changed its resource. In each conflict, one of them
- * succeeds. */
+/* Maximum number of restarts of a request because a concurrent request has changed the same resource. In each conflict,
+ * one of the requests succeeds. */
 #define ATTEMPTS (2 * LIMIT_SCIM_REQUESTS)
 
 static bool is_method(const struct scim_visit *visit, const char *method)
@@ -33,7 +33,7 @@ static int compare_ids(const void *a, const void *b)
 }
 
 /* Appends the members to remove to `changes[0]`, and those to add to `changes[1]`. A member is removed even if the SCIM
- * client never added it, because the issuer may have. */
+ * client never added it, because a login through the issuer may have put the person into the group. */
 static bool plan_members(struct scim_visit *visit, const struct scim_draft *draft, struct slice group,
                          struct buf changes[2])
 {
@@ -84,7 +84,7 @@ static void link_receipts(struct scim_visit *visit, struct slice external_id)
     strcpy(at, ">; rel=\"monitor\"");
 }
 
-/* Encodes the draft into `value`. Leaves it empty if nothing changes, as when authentik resends everything each
+/* Encodes the draft into `value`. Leaves `value` empty if nothing changes, as when authentik resends everything each
  * hour. */
 static bool plan_put(struct scim_visit *visit, const struct scim_draft *draft, const struct scim_resource *was,
                      struct buf *value)
@@ -114,7 +114,7 @@ static bool commit_put(struct scim_visit *visit, const struct buf *value, const 
 }
 
 /* Applies only `active` and a valid externalId from a refused request. Users may choose a userName that is taken or
- * malformed, and some providers send it with each change. */
+ * malformed, and some providers send the userName with each change, including the one that disables the user. */
 static bool only_disable(struct scim_visit *visit, const struct scim_draft *refused, const struct scim_resource *was,
                          struct buf *value)
 {
@@ -131,7 +131,8 @@ static bool only_disable(struct scim_visit *visit, const struct scim_draft *refu
     return good;
 }
 
-/* `was` has only a name if the resource is new. Members are removed under the group's previous name. */
+/* `was` is the stored resource, or has only a name if the resource is new. Members are removed under the group's
+ * previous name. */
 static bool change_resource(struct scim_visit *visit, const json_t *body, const struct scim_resource *was)
 {
     struct scim_draft draft;
@@ -176,7 +177,7 @@ static json_t *create_resource(struct scim_visit *visit, const json_t *body)
     random_bytes(drawn, sizeof drawn);
     slice_to_hex(slice_of(drawn, sizeof drawn), id);
     const struct scim_resource_path resource_path = {slice_str(visit->client_name), visit->type, slice_str(id)};
-    /* The read checks the token. */
+    /* The empty read of the store verifies the SCIM client's token. */
     if (!scim_read_store(visit, read_nothing, NULL) ||
         !change_resource(visit, body, &(struct scim_resource){.name = scim_resource_name(&resource_path, buffer)}))
         return NULL;
@@ -200,7 +201,7 @@ static json_t *update_resource(struct scim_visit *visit, const json_t *body)
             return NULL;
         }
     }
-    /* Do not return all members of a group for each change of one. */
+    /* Return no body for a PATCH of a group, so that changing one member does not return all members. */
     if (!is_method(visit, "DELETE") &&
         !(is_method(visit, "PATCH") && visit->type == SCIM_GROUPS && visit->attributes == NULL))
         return scim_get(visit, slice_str(visit->id));
@@ -213,7 +214,7 @@ json_t *scim_write(struct scim_visit *visit)
     json_t *body =
         is_method(visit, "DELETE") ? NULL : scim_body_parse(visit->body.data, visit->body.len, &visit->error);
     json_t *answer = NULL;
-    buf_wipe(&visit->body); /* Okta sends a password. */
+    buf_wipe(&visit->body); /* Wipe the body, because Okta includes a password in it. */
     if (body != NULL || is_method(visit, "DELETE"))
         answer = is_method(visit, "POST") ? create_resource(visit, body) : update_resource(visit, body);
     json_decref(body);
