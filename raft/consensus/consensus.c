@@ -2,9 +2,9 @@
  *
  *   validated input -> event -> raft_step -> effects:  1 vote   2 entries   3 messages   4 configuration
  *
- * docs/internals/libraft.md describes memory ownership. libraft owns messages, and the addresses in them, until the next step. It
- * tracks only the terms of entries and never reads their batch, so a batch is a one-byte placeholder and the payloads
- * stay in the tail's blobs. */
+ * docs/internals/libraft.md describes memory ownership. libraft owns messages, and the addresses in them, until the
+ * next step. libraft tracks only the terms of entries and never reads their payloads. Each entry's `batch` is therefore
+ * a one-byte placeholder, and the payloads stay in the in-memory log (tail.h). */
 #include "raft/consensus/consensus.h"
 
 #include <stdlib.h>
@@ -15,13 +15,15 @@
 
 /* Interval at which libraft reports again that a follower needs a snapshot. It does not limit the duration of a
  * transfer, because a running transfer (raft/replica/transfer.h) ignores these reports and has its own stall timeout. A
- * transfer that could not start, because another was running or the follower was busy, starts with the next report. */
+ * transfer that could not start, because another transfer was running or the follower was busy, starts with the next
+ * report. */
 #define INSTALL_SNAPSHOT_TIMEOUT_MS 2000u
 /* Timeout of one catch-up round, which may include a snapshot. Catch-up is aborted if the new member is unresponsive
  * for longer. */
 #define CATCH_UP_ROUND_MS (60u * 1000)
 #define CATCH_UP_ROUNDS 50u
-/* Effectively unlimited. libraft counts only entries, and raft/replica/sender.c limits the bytes in flight. */
+/* libraft's limit on the entries in flight, set so high that it has no effect. libraft counts only entries, whereas
+ * raft/replica/sender.c limits the bytes in flight. */
 #define INFLIGHT_ENTRIES_MAX (1u << 20)
 
 struct consensus *consensus_new(const struct consensus_options *options, const struct consensus_effects *effects,
@@ -137,7 +139,7 @@ lapse_result consensus_fail_internal(struct consensus *core, const char *what, i
                       raft_strerror(rv), rv);
 }
 
-/* Appends the entries that a step wants persisted to the tail, replacing any conflicting suffix. */
+/* Appends the entries that a libraft step wants persisted to the in-memory log, replacing any conflicting suffix. */
 static void persist_entries(struct consensus *core, const struct raft_update *update)
 {
     bool barrier = update->entries.batch == &core->raft.barrier;
@@ -274,9 +276,9 @@ lapse_result consensus_run(struct consensus *core, int64_t now_ms, struct raft_e
 
 /* --- Startup ------------------------------------------------------------------------------------------------------ */
 
-/* Probes the behavior of the loaded libraft. The build checks the version, but the library does not report it at run
- * time. The version would also be insufficient, because later upstream revisions still identify as 0.22.1 but return
- * copies of the entries to persist. */
+/* Tests that the loaded libraft behaves as Lapse requires. The build checks the version, but the library does not
+ * report its version at run time. A version check would also be insufficient, because later upstream revisions still
+ * identify as 0.22.1 but return copies of the entries to persist. */
 static lapse_result check_libraft(struct lapse_error *error)
 {
     struct raft raft = {0};
@@ -328,7 +330,7 @@ static lapse_result start_step(struct consensus *core, int64_t now_ms, struct lo
                                          .n_entries = state->n_entries}};
     if (state->has_snapshot) {
         lapse_result result = consensus_load_metadata(&state->snapshot, &metadata, error);
-        CHECK(lapse_is_ok(result)); /* consensus_newest_members has already decoded it. */
+        CHECK(lapse_is_ok(result)); /* consensus_newest_members has already decoded this configuration. */
         event.start.metadata = &metadata;
     }
     core->tail.first = state->first_index;
@@ -359,7 +361,7 @@ lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_
     if (!lapse_is_ok(result))
         return result;
     /* libraft: a sole voter elects itself without starting a new term. Entries of the old term that it never persisted
-     * may have reached a standby, which would then hold a different entry with the same index and term. */
+     * may have reached a non-voting member, which would then hold a different entry with the same index and term. */
     if (consensus_is_sole_voter(&members, core->options.node_id)) {
         state->term++;
         state->voted_for = core->options.node_id;
@@ -382,8 +384,8 @@ int64_t consensus_due_ms(const struct consensus *core)
     return timeout < silence ? timeout : silence;
 }
 
-/* libraft: the problem described in consensus_start also occurs when a membership change makes a follower the sole
- * voter. */
+/* libraft: a sole voter elects itself without starting a new term (see consensus_start). Raise the term also when a
+ * membership change makes a follower the sole voter. */
 static void raise_term_of_sole_voter(struct consensus *core)
 {
     struct raft *raft = &core->raft;
@@ -403,7 +405,8 @@ lapse_result consensus_tick(struct consensus *core, int64_t now_ms, struct lapse
     struct raft_event event = {.type = RAFT_TIMEOUT};
     struct raft_update update;
     lapse_result result = consensus_run(core, now_ms, &event, &update, "a timeout", error);
-    /* libraft: the timeout stays in the past while it includes a spare that is no longer replicated to. */
+    /* libraft: its next timeout stays in the past while the configuration includes a spare (a member that does not
+     * receive the log) that it no longer replicates to. Wait for a heartbeat interval instead of spinning. */
     if ((int64_t)raft_timeout(&core->raft) <= now_ms)
         core->quiet_until_ms = now_ms + core->options.heartbeat_ms;
     return result;
@@ -471,8 +474,8 @@ lapse_result consensus_submit(struct consensus *core, int64_t now_ms, struct log
     core->step_content = entries;
     struct raft_event event = {.type = RAFT_SUBMIT, .submit = {.entries = view, .n = n}};
     struct raft_update update;
-    /* Without this, a healthy follower that libraft has reset to probing would receive these entries only with the next
-     * heartbeat. */
+    /* Set the heartbeat timeout to 0 for this step. Otherwise a healthy follower that libraft has reset to its probe
+     * mode would receive these entries only with the next heartbeat. */
     raft_set_heartbeat_timeout(&core->raft, 0);
     int rv = consensus_step(core, now_ms, &event, &update);
     raft_set_heartbeat_timeout(&core->raft, core->options.heartbeat_ms);

@@ -3,15 +3,15 @@
  *
  *   event --> consensus_*() --> raft_step --> effects: vote, persist, send
  *
- * The caller must carry out the effects in this order. The packaged libraft 0.22.1 is built without assertions.
- * docs/internals/libraft.md lists the behavior that Lapse relies on and explains how to adopt another release. The wrapper adds
- * three things:
+ * The caller must carry out the effects in the order vote, persist, send. The packaged libraft 0.22.1 is built without
+ * assertions. docs/internals/libraft.md lists the behavior that Lapse relies on and explains how to adopt another
+ * release. The wrapper adds three things:
  * - It validates all input that libraft would only assert on, because frames come from the network.
  * - It stores the entries (raft/consensus/tail.h), because libraft tracks only their terms.
  * - It works around known defects. Each workaround has a comment that begins with "libraft:".
  *
  * Times are boot time in milliseconds and must not decrease. The functions are not reentrant, so effects must not call
- * back into the core. */
+ * any consensus_* function. */
 #ifndef LAPSE_RAFT_CONSENSUS_CONSENSUS_H
 #define LAPSE_RAFT_CONSENSUS_CONSENSUS_H
 
@@ -25,14 +25,14 @@ struct consensus;
 struct consensus_effects {
     /* Persist the term and the vote before sending any later message. */
     void (*vote)(void *arg, uint64_t term, uint64_t voted_for);
-    /* Persist the tail's entries from `index` to its end, replacing those on the disk. */
+    /* Persist the entries of the in-memory log from `index` to its end, replacing those on the disk. */
     void (*persist)(void *arg, uint64_t index);
     /* Send the entries after `index`, whose term is `index_term`, up to `upto` to node `to`. If `upto` equals `index`,
      * send a heartbeat. */
     void (*replicate)(void *arg, uint64_t to, uint64_t index, uint64_t index_term, uint64_t up_to);
-    /* Node `to` needs a snapshot. This effect is repeated until it has one. */
+    /* Node `to` needs a snapshot. This effect is repeated until the node has a snapshot. */
     void (*snapshot)(void *arg, uint64_t to);
-    /* Send any other message. The callback fills in the envelope. */
+    /* Send any other message. The callback fills in the envelope, which is the header that all frames share. */
     void (*send)(void *arg, uint64_t to, struct message *message);
     /* The current configuration has changed or has been committed. */
     void (*members)(void *arg);
@@ -61,13 +61,13 @@ lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_
 int64_t consensus_due_ms(const struct consensus *core);
 lapse_result consensus_tick(struct consensus *core, int64_t now_ms, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Sets the estimated duration of an election. A node waits at least that long before it starts another one, regardless
- * of the election timeout. */
+/* Sets the estimated duration of an election. A node waits at least `length_ms` before it starts another election,
+ * regardless of the election timeout. */
 void consensus_set_election_length(struct consensus *core, uint32_t length_ms);
 /* Passes a hint, which may be wrong, that the process of node `id` has exited. A follower of `id` then starts an
  * election after a few milliseconds, plus one election's duration for each voter with a lower ID, instead of after the
- * election timeout. A message from the leader cancels this. Returns false if the hint is ignored, because `id` is not
- * the leader or hints are arriving too often. */
+ * election timeout. A message from the leader cancels the early election. Returns false if the hint is ignored, because
+ * `id` is not the leader or hints are arriving too often. */
 bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id);
 /* Call this after consensus_leader_gone has returned true. A faster follower may already have requested a pre-vote, which
  * this node rejected because it still had a leader. This function processes that request again, as if the network had
@@ -82,8 +82,9 @@ void consensus_record_contact(struct consensus *core, int64_t now_ms, uint64_t f
 uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool vote_requested);
 struct consensus_hints {
     uint64_t taken;
-    uint64_t begun; /* Accepted hints that made this node a candidate. */
-    uint64_t wrong; /* Accepted hints after which this node followed the same leader again. */
+    /* Number of accepted hints (that the leader has exited) after which this node became a candidate. */
+    uint64_t begun;
+    uint64_t wrong; /* Number of accepted hints that were wrong: this node then followed the same leader again. */
 };
 struct consensus_hints consensus_hints(const struct consensus *core);
 
@@ -101,7 +102,8 @@ lapse_result consensus_receive(struct consensus *core, int64_t now_ms, uint64_t 
 lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_t index,
                                  const struct log_entry *entries, uint32_t n, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Wrappers of tail_unload and tail_reload. Only applied entries may be unloaded. */
+/* These functions free the payloads of old entries in memory and restore them (tail_unload, tail_reload). Only applied
+ * entries may be unloaded. */
 void consensus_unload(struct consensus *core, uint64_t up_to, uint64_t keep_bytes);
 void consensus_reload(struct consensus *core, uint64_t index, const struct log_entry *entries, uint32_t n);
 
@@ -148,8 +150,8 @@ enum consensus_catch_up consensus_catch_up_status(const struct consensus *core, 
 enum replica_state consensus_state(const struct consensus *core);
 uint64_t consensus_term(const struct consensus *core);
 uint64_t consensus_leader(const struct consensus *core); /* Returns 0 if the leader is unknown. */
-/* Returns the commit index, which never decreases. It may exceed the tail's last index while a snapshot is being
- * installed. */
+/* Returns the commit index, which never decreases. It may exceed the last index of the in-memory log while a snapshot
+ * is being installed. */
 uint64_t consensus_commit(const struct consensus *core);
 bool consensus_installing(const struct consensus *core);
 bool consensus_change_pending(const struct consensus *core);
@@ -157,8 +159,8 @@ bool consensus_change_pending(const struct consensus *core);
 uint64_t consensus_match(const struct consensus *core, uint64_t id);
 const struct tail *consensus_tail(const struct consensus *core);
 const struct members *consensus_members(const struct consensus *core);
-/* Returns true if `id` is in the current or the last committed configuration. The latter matters because a leader that
- * removes itself keeps leading until the removal is committed. */
+/* Returns true if `id` is in the current or the last committed configuration. The committed configuration matters
+ * because a leader that removes itself keeps leading until the removal is committed. */
 bool consensus_is_member(const struct consensus *core, uint64_t id);
 
 #endif

@@ -83,7 +83,8 @@ bool consensus_term_is_possible(int64_t wall_ms, const struct message *message)
                      : message->type == MESSAGE_VOTE       ? message->vote.term
                                                            : 0;
     uint64_t term = asked > message->envelope.term ? asked : message->envelope.term;
-    if (message->envelope.time_era > term) /* An era is also a leader's term. */
+    /* The era of cluster time is also a term: that of the leader who set the time from the wall clocks. */
+    if (message->envelope.time_era > term)
         term = message->envelope.time_era;
     return term <= CONSENSUS_TERM_ANY_CLOCK || (wall_ms > 0 && term <= (uint64_t)wall_ms);
 }

@@ -7,13 +7,14 @@
 #include "raft/log/log.h"
 #include "raft/peers/message.h"
 
-/* Far above any real index, and small enough that sums cannot overflow. */
+/* Maximum valid log index. It is far above any real index, and small enough that sums cannot overflow. */
 #define CONSENSUS_INDEX_MAX (1ull << 62)
 /* Terms grow by at most a few per second, so a valid term never exceeds the number of milliseconds since 1970. A
  * malicious node can permanently raise the term to that bound, but the bound keeps growing, so elections remain
  * possible. The bound is also the same on all nodes, so a node whose term is far ahead of the others is still
  * accepted. */
-#define CONSENSUS_TERM_ANY_CLOCK (1ull << 40) /* Always accepted, even if the clock is unset (the year 2004). */
+/* Terms up to this value (the year 2004, as milliseconds) are always accepted, even if the local clock is unset. */
+#define CONSENSUS_TERM_ANY_CLOCK (1ull << 40)
 
 /* Returns DATA_LOSS unless the term, the snapshot and the entries are consistent. */
 lapse_result consensus_check_state(const struct log_state *state, struct lapse_error *error) LAPSE_MUST_USE;

@@ -6,26 +6,29 @@
  * libraft waits one to two election timeouts after the last message from the leader. It also refuses votes and
  * pre-votes while it has a leader, so a second follower must time out as well. A hint clears the known leader and
  * shortens the timer. The rest is libraft's normal election, with a pre-vote by a majority that has no leader, followed
- * by a vote in a new term. A wrong hint therefore cannot affect committed entries. It costs an election only if a
- * majority receives it. If only one node does, the leader's next heartbeat cancels it.
+ * by a vote in a new term. A wrong hint therefore cannot affect committed entries. A wrong hint causes an election only
+ * if a majority receives it. If only one node does, the leader's next heartbeat cancels the hint.
  *
  * Followers detect the leader's failure at about the same time, and would split the vote if they all became candidates
  * at once. The voter with the lowest ID therefore starts first. Every other voter waits one election's duration (the
  * *spread*) for each voter with a lower ID, and restarts that wait when it grants a vote. If the first candidate loses
- * because its log is shorter, the next one follows. Within the window, a failed candidate retries after a random delay
- * of one to three spreads. The spread doubles with each term that has no leader. */
+ * because its log is shorter, the next one follows. During the window of the early election (WINDOW_SPREADS), a failed
+ * candidate retries after a random delay of one to three spreads. The spread doubles with each term that has no
+ * leader. */
 #include "base/check.h"
 #include "raft/consensus/consensus_internal.h"
 
-/* Delay of the first candidate, because the other followers may detect the failure this much later. */
+/* Delay between the hint that the leader has exited and the first candidate's election. The other followers may detect
+ * the failure up to this much later. */
 #define FIRST_DELAY_MS 3u
 #define SPREAD_MS_MIN 10u
-/* Minimum length of the window in spreads, enough for two voters' turns and two retries. The window also lasts at least
- * two election timeouts. */
+/* Minimum length of the period in which early elections apply, in multiples of one election's duration (the spread). It
+ * is enough for two voters' turns and two retries. The period also lasts at least two election timeouts. */
 #define WINDOW_SPREADS 8
-/* Burst size of the rate limit, which accepts one hint per election timeout. */
+/* Burst size of the rate limit on hints that the leader has exited. The limit is one hint per election timeout. */
 #define HINT_BURST 4
-/* Backoff after a wrong hint, during which no hint is accepted. It doubles with each consecutive wrong hint. */
+/* Backoff after a wrong hint that the leader has exited. No hint is accepted during the backoff, which doubles with
+ * each consecutive wrong hint. */
 #define BACKOFF_MS_MIN 1000u
 #define BACKOFF_MS_MAX 60000u
 

@@ -13,21 +13,21 @@
 
 #include "raft/consensus/consensus.h"
 
-/* See consensus_early.c. */
+/* State of the early elections that follow a hint that the leader has exited (consensus_early.c). */
 struct early {
     int64_t until_ms; /* End of the window in which early elections set the timeout, or 0. */
     unsigned timeout_ms;
     uint32_t spread_ms, turn_ms;
     int64_t pre_vote_ms; /* Time at which this node last requested pre-votes. */
-    bool begun;          /* This node has become a candidate since the hint. */
+    bool begun;          /* This node has become a candidate since the hint that the leader has exited. */
     /* The latest pre-vote request that arrived while this node still had a leader. `from` is 0 if there is none. */
     struct {
         uint64_t from;
         int64_t received_ms;
         struct message message;
     } premature;
-    /* The leader and term of the latest hint, until the next known leader shows whether it was right. `leader` is 0
-     * afterwards. */
+    /* The leader that the latest hint reported as exited, and its term. They are kept until the next known leader shows
+     * whether the hint was right, and `leader` is 0 afterwards. */
     uint64_t leader, term;
     int64_t booked_ms; /* Rate limit: accepted hints have consumed the budget up to this time. */
     uint32_t backoff_ms;
@@ -35,12 +35,13 @@ struct early {
     struct consensus_hints hints;
 };
 
-/* See consensus_silence.c. */
+/* State for detecting a leader that has stopped sending frames (consensus_silence.c). */
 struct silence {
     uint64_t leader; /* The leader that this node follows or has just abandoned, or 0. */
-    uint32_t ms;     /* Duration of the current silence, up to `checked_ms`. */
+    uint32_t ms;     /* Time without a frame from the leader, measured up to `checked_ms`. */
     int64_t checked_ms;
-    /* The longest silence that the leader recovered from, in the current and the previous window. */
+    /* The longest gap between two frames after which the leader continued, in the current and in the previous
+     * measurement window. */
     uint32_t longest_ms[2];
     int64_t until_ms; /* End of the current window, or 0 before the first frame from a leader. */
 };
@@ -67,7 +68,7 @@ struct consensus {
 /* Runs one step and carries out its update. Returns libraft's code, because some errors are expected. */
 int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update);
 /* Runs a step that must not fail. A configuration that the step commits is reported to libraft immediately instead of
- * when it is applied. Otherwise a later step could find two uncommitted configurations and fall back to a third. */
+ * when it is applied. Otherwise a later step could find two uncommitted configurations and revert to an older one. */
 lapse_result consensus_run(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update,
                            const char *what, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result consensus_commit_configuration(struct consensus *core, int64_t now_ms,
@@ -88,13 +89,14 @@ lapse_result consensus_deliver(struct consensus *core, int64_t now_ms, struct ra
 
 /* --- consensus_early.c --- */
 void consensus_early_init(struct consensus *core);
-/* Starts this node's election sooner, because it has rejected a candidate whose turn came first. */
+/* Starts this node's early election sooner, because this node has rejected a candidate with a lower ID, for which it
+ * would otherwise wait. */
 void consensus_early_skip_turn(struct consensus *core, uint64_t candidate);
 /* Updates the early election state. Call it after every step. */
 void consensus_early_watch(struct consensus *core, int64_t now_ms);
 
 /* --- consensus_silence.c --- */
-/* Returns the time of the next check for silence. */
+/* Returns when to check next whether the leader has stopped sending frames. */
 int64_t consensus_silence_due_ms(const struct consensus *core);
 
 #endif

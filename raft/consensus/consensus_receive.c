@@ -28,7 +28,8 @@ static bool wins_pre_vote_tie(const struct consensus *core, int64_t now_ms, uint
     if (!both_pre_voting || core->options.node_id > from || message->vote_request.index_term > term ||
         (message->vote_request.index_term == term && message->vote_request.index > last))
         return false;
-    /* After one round trip, this node's own pre-vote has failed, and the other node's may succeed. */
+    /* The tie-break applies for only one round trip. After that, this node's own pre-vote has failed, and the other
+     * node's may succeed. */
     return now_ms - core->early.pre_vote_ms < core->early.spread_ms / 2;
 }
 
@@ -96,7 +97,7 @@ static lapse_result receive_vote(struct consensus *core, int64_t now_ms, uint64_
                                  struct lapse_error *error)
 {
     /* libraft: reads the candidate's part of a union in any state, and a late pre-vote response, which carries the next
-     * term, can raise a leader's term. Only candidates need votes, so drop them otherwise. */
+     * term, can raise a leader's term. Only a candidate needs votes, so drop a vote in any other state. */
     if (core->raft.state != RAFT_CANDIDATE || message->vote.term == 0)
         return lapse_ok();
     uint64_t term = message->vote.term, next = core->raft.current_term + 1;
@@ -104,7 +105,7 @@ static lapse_result receive_vote(struct consensus *core, int64_t now_ms, uint64_
     if (pre_voting && message->vote.pre_vote) {
         /* libraft: a rejected pre-vote does not carry the rejecting node's term. A node with the better log and the
          * lower term, and one with the worse log and the higher term, would reject each other forever. Use the term
-         * from the envelope. */
+         * from the frame's envelope (its header). */
         if (!message->vote.granted && message->envelope.term > next)
             term = message->envelope.term;
         else if (term != next)
@@ -124,8 +125,8 @@ static lapse_result receive_append_result(struct consensus *core, int64_t now_ms
 {
     if (core->raft.state != RAFT_LEADER || message->envelope.term == 0)
         return lapse_ok();
-    /* libraft: asserts that a follower never retracts an acknowledgement. A delayed response appears to do so, as does
-     * a node that has lost its disk, which must be removed and rejoin with a new ID. */
+    /* libraft: asserts that a follower never retracts an acknowledgement. A delayed response looks like a retraction.
+     * So does a response from a node that has lost its disk, which must be removed and rejoin with a new ID. */
     uint64_t match = consensus_match(core, from), rejected = message->append_result.rejected;
     if (rejected > 0 && (message->append_result.index < match || rejected <= match))
         return lapse_ok();
@@ -142,8 +143,8 @@ static lapse_result receive_append_result(struct consensus *core, int64_t now_ms
 static lapse_result receive_timeout_now(struct consensus *core, int64_t now_ms, uint64_t from,
                                         const struct message *message, struct lapse_error *error)
 {
-    /* A sole voter would become leader in the old leader's term (see consensus_start). Its own timeout elects it soon
-     * enough. */
+    /* A sole voter ignores TIMEOUT_NOW, because it would become leader in the old leader's term (see consensus_start).
+     * Its own election timeout elects it soon enough. */
     if (message->envelope.term == 0 || consensus_is_sole_voter(&core->members, core->options.node_id))
         return lapse_ok();
     struct raft_update update;
@@ -178,15 +179,15 @@ lapse_result consensus_check_terms(const struct consensus *core, int64_t wall_ms
 /* The part of an AppendEntries that is passed to one step. */
 struct append {
     uint64_t from, term, commit;
-    uint64_t index, index_term; /* The entry that precedes the first one. */
+    uint64_t index, index_term; /* Index and term of the entry that precedes the first new entry. */
     struct raft_entry *entries;
     struct log_entry *content;
     uint32_t n;
 };
 
 /* libraft: allows only one uncommitted configuration. A leader proposes a configuration only after the previous one is
- * committed. Receiving another one therefore proves that the pending one is committed, provided that the logs match up
- * to that point. */
+ * committed. Receiving a new configuration therefore proves that the pending configuration is committed, provided that
+ * the logs match up to that point. */
 static lapse_result commit_implied_configuration(struct consensus *core, int64_t now_ms, const struct append *append,
                                                  struct lapse_error *error)
 {
@@ -268,7 +269,7 @@ static lapse_result append_runs(struct consensus *core, int64_t now_ms, struct a
         append.index += append.n;
         append.entries += append.n;
         append.content += append.n;
-        /* Stop if a run was rejected, or was ignored because a snapshot is being installed. */
+        /* Stop if libraft rejected this group of entries, or ignored it because a snapshot is being installed. */
     } while (lapse_is_ok(result) && left > 0 && tail_term(&core->tail, append.index) == append.index_term);
     return result;
 }
@@ -317,7 +318,8 @@ static lapse_result receive_append(struct consensus *core, int64_t now_ms, uint6
         return result;
     if (message->envelope.term < consensus_term(core)) {
         /* libraft: responds to a leader of an older term with an uninitialized index, and reports success if the
-         * request began at index 0. If that node has become leader again, it would count this as an acknowledgement. */
+         * request began at index 0. If that node has become leader again, it would count the response as an
+         * acknowledgement, so send an explicit rejection instead. */
         struct message refusal = {
             .type = MESSAGE_APPEND_RESULT,
             .append_result = {.rejected = message->append.index + 1, .index = message->append.index}};

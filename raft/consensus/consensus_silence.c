@@ -1,18 +1,18 @@
 /* Detects a silent leader, which is hung, stopped or partitioned.
  *
  * A leader sends a frame every few milliseconds, so a follower detects silence quickly. However, a leader on an
- * overloaded machine is also briefly silent. Three rules distinguish the two cases:
+ * overloaded machine is also briefly silent. Three rules distinguish a failed leader from an overloaded one:
  * - Silence counts only while this node itself is running. After a stall of its own, it first reads the frames that
  *   have arrived.
  * - The timeout is three times the longest silence that the leader has recovered from in the last few minutes, within
- *   the bounds below. That includes silences after which this node abandoned the leader, so the mistake is not
+ *   the bounds below. Silences after which this node wrongly abandoned the leader count too, so that the mistake is not
  *   repeated. A node that has just started following has no history and uses the election timeout.
  * - An election needs a majority that has lost contact. A node that receives a vote request abandons the leader after
- *   half of its own timeout, and refuses the vote before that (consensus_early.c). */
+ *   half of its own silence timeout, and refuses the vote until then (consensus_early.c). */
 #include "raft/consensus/consensus_internal.h"
 
-/* Length of the first window, which begins with the first frame from a leader, and of later windows. A silence is
- * remembered for two windows. */
+/* Lengths of the windows in which the leader's longest silence is measured: the first window, which begins with the
+ * first frame from a leader, and later windows. A silence is remembered for two windows. */
 #define FIRST_WINDOW_MS 60000
 #define WINDOW_MS 600000
 
@@ -21,7 +21,8 @@ static uint32_t clamp_duration(int64_t a, uint32_t b)
     return a < 0 ? 0 : a < b ? (uint32_t)a : b;
 }
 
-/* Returns the silence timeout, which is between a third of the election timeout and all of it. */
+/* Returns the time without a frame after which the leader counts as failed. It is between a third of the election
+ * timeout and the full election timeout. */
 static uint32_t silence_timeout_ms(const struct consensus *core)
 {
     const uint32_t *longest = core->silence.longest_ms, most = core->raft.election_timeout;
@@ -51,7 +52,7 @@ static void record_silence(struct consensus *core, int64_t now_ms)
         silence->longest_ms[1] = silence->longest_ms[0];
         silence->longest_ms[0] = 0;
     }
-    /* A longer silence was an outage, not jitter. */
+    /* Ignore a silence of an election timeout or more, which was an outage rather than jitter. */
     if (silence->ms > silence->longest_ms[0] && silence->ms < core->raft.election_timeout)
         silence->longest_ms[0] = silence->ms;
 }

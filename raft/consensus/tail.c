@@ -68,8 +68,8 @@ uint64_t tail_bytes(const struct tail *tail, uint64_t from, uint64_t to)
     return sum_through(tail, to) - sum_through(tail, from - 1);
 }
 
-/* Ensures capacity for one more entry. The gap that trimming leaves at the front is reused once it reaches half of the
- * array. */
+/* Ensures capacity for one more entry. The free space that dropped entries leave at the front is reused once it reaches
+ * half of the array. */
 static void reserve_slot(struct tail *tail)
 {
     if (tail->head + tail->n < tail->capacity)

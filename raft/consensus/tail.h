@@ -7,9 +7,9 @@
  * compared with completed disk writes. A running sum of their sizes gives the number of bytes between two indexes in
  * constant time.
  *
- * The log grows to a quarter of the state's size, but only a follower that is far behind needs its older commands.
- * These are therefore *unloaded*: their term, size and disk offset are kept, and `data` is NULL until they are read
- * again. */
+ * The log grows to a quarter of the store's size, but only a follower that is far behind needs the older entries. Their
+ * payloads are therefore *unloaded*: an entry's term, size and disk offset are kept, and its `data` is NULL until it is
+ * read from the disk again. */
 #ifndef LAPSE_RAFT_CONSENSUS_TAIL_H
 #define LAPSE_RAFT_CONSENSUS_TAIL_H
 
@@ -20,14 +20,14 @@ struct tail {
     uint64_t snapshot_index, snapshot_term;
     struct tail_slot *slots; /* slots[head] holds the entry `first`. */
     size_t head, n, capacity;
-    uint64_t start_bytes;            /* Running sum before `first`. */
+    uint64_t start_bytes;            /* Running sum of the payload sizes of the entries before `first`. */
     uint64_t unloaded;               /* tail_unload has processed all entries up to this index. */
-    uint64_t reloaded, reloaded_end; /* Half-open range of the entries that were reloaded. */
+    uint64_t reloaded, reloaded_end; /* Half-open range of the entries whose payloads were read from the disk again. */
 };
 
 struct tail_slot {
     struct log_entry entry;
-    uint64_t end_bytes; /* Running sum including this entry. */
+    uint64_t end_bytes; /* Running sum of the payload sizes up to and including this entry. */
 };
 
 /* Initializes an empty tail whose next index is `first` (>= 1). */
@@ -53,15 +53,15 @@ void tail_snapshot(struct tail *tail, uint64_t index, uint64_t term, uint64_t ke
 /* Drops all entries and restarts the log after a snapshot at `index`. */
 void tail_reset(struct tail *tail, uint64_t index, uint64_t term);
 
-/* Records the disk offset of `written` at `index`. It is ignored unless the tail still holds the same payload blob,
- * because a replacement entry is stored elsewhere. */
+/* Records the disk offset of `written` at `index`. The call is ignored unless the tail still holds the same payload
+ * blob, because an entry that has replaced `written` has a different offset. */
 void tail_record_offset(struct tail *tail, uint64_t index, const struct log_entry *written);
 /* Frees the payloads of durable commands up to `upto`, except for the last `keep_bytes`, and of all reloaded entries.
  * The entries up to `upto` must be committed. */
 void tail_unload(struct tail *tail, uint64_t up_to, uint64_t keep_bytes);
 bool tail_is_unloaded(const struct tail *tail, uint64_t index);
-/* Restores the payloads of unloaded entries, with new references, until the next tail_unload. It must not be called
- * again before that. */
+/* Restores the payloads of unloaded entries, with new references, until the next tail_unload. Do not call this function
+ * again before that tail_unload. */
 void tail_reload(struct tail *tail, uint64_t index, const struct log_entry *entries, uint32_t n);
 
 /* Returns a copy of `n` entries from `index` on, each with a new reference. The caller releases the references and

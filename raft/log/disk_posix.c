@@ -143,7 +143,8 @@ static lapse_result posix_truncate(struct disk *disk, struct disk_file *file, ui
 static lapse_result posix_sync(struct disk *disk, struct disk_file *file, struct lapse_error *error)
 {
     (void)disk;
-    /* This is not retried on any error, including EINTR. See the top of this file. */
+    /* Never retry a failed sync, even after EINTR. The kernel may have dropped the dirty pages, and a second sync would
+     * falsely report success. */
     return fdatasync(file->fd) == 0 ? lapse_ok() : io_fail(error, "sync", file->name, errno);
 }
 

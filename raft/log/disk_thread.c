@@ -2,9 +2,9 @@
  *
  *   loop --submit--> disk queue --thread: storage_execute--> finished list --wake--> loop: done(job)
  *
- * A thread dequeues as much as one sync can cover: a run of adjacent APPENDs or VOTEs, or one other job. The next group
- * thus accumulates during a sync, and a later job never delays an earlier job's result. Only the loop empties the
- * finished lists, and `done` may submit jobs or close the threads.
+ * A thread dequeues as many jobs as one sync can cover: a run of adjacent APPENDs or VOTEs, or one other job. The next
+ * group of jobs thus accumulates during a sync, and a later job never delays an earlier job's result. Only the loop
+ * empties the finished lists, and `done` may submit jobs or close the threads.
  *
  * On close, each thread drains its queue and reports that it has exited. The loop then joins both threads, which does
  * not block, and closes its handle, whose callback frees the memory. */
@@ -83,7 +83,8 @@ static void *disk_queue_main(void *arg)
     struct disk_thread *owner = queue->owner;
     if (queue == &owner->queues[STORAGE_QUEUE_LOG]) {
         thread_set_name("disk-log");
-        thread_take_short_turns(); /* Acknowledgements wait for this thread. */
+        /* Request low scheduling latency, because Raft acknowledgements wait for this thread. */
+        thread_take_short_turns();
     } else {
         thread_set_name("disk-snapshot");
         thread_give_way();
@@ -218,7 +219,8 @@ lapse_result disk_thread_start(uv_loop_t *loop, struct log *log, disk_thread_don
     }
     lapse_result result = disk_queues_start(started, error);
     if (!lapse_is_ok(result)) {
-        /* The loop already owns the handle, and frees the rest in its next iteration. */
+        /* The loop already owns the handle, so the handle's close callback frees the struct in the loop's next
+         * iteration. */
         stop_queues(started);
         for (int i = 0; i < 2; i++)
             disk_queue_join(&started->queues[i]);

@@ -82,8 +82,8 @@ void log_close(struct log *log)
 
 /* --- Formatting --------------------------------------------------------------------------------------------------- */
 
-/* Checks that the directory holds no log. An interrupted log_format leaves format.tmp but no identity. Its segments
- * were never acknowledged and are removed. */
+/* Checks that the directory holds no log. An interrupted log_format leaves format.tmp but no identity. The segments of
+ * that attempt were never acknowledged and are removed. */
 static lapse_result check_formattable(struct disk *disk, struct lapse_error *error)
 {
     struct name_list names;
@@ -193,8 +193,9 @@ lapse_result log_adopt_cluster(struct log *log, const char *cluster, struct laps
 
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
 
-/* Repairs the duplicated records and removes obsolete files. The directory is synced first, because the previous
- * process may have died before its new names were durable, and removing older files relies on them. */
+/* Repairs the two copies of the vote and of the watermark, and removes obsolete files. The directory is synced first,
+ * because the previous process may have died before the names of its new files were durable, and older files may be
+ * removed only once they are. */
 static lapse_result repair_files(struct log *log, const struct recovery *recovery, struct lapse_error *error)
 {
     lapse_result result = log->disk->ops->sync_directory(log->disk, error);
@@ -217,7 +218,7 @@ static lapse_result repair_files(struct log *log, const struct recovery *recover
     return lapse_is_ok(result) ? log->disk->ops->sync_directory(log->disk, error) : result;
 }
 
-/* Syncs the tail segment. The previous process may have left entries unsynced, and they are about to count as
+/* Syncs the last segment. The previous process may have left entries unsynced, and they are about to count as
  * acknowledged. */
 static lapse_result repair_tail(struct log *log, const struct recovery *recovery, struct lapse_error *error)
 {

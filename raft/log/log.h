@@ -22,7 +22,7 @@
 /* Durations of the syncs that make entries durable, for all logs of the process. */
 extern struct histogram log_sync_times;
 
-/* Enough for "name-" and a ULID. */
+/* Size of a cluster ID, which fits the cluster's name, a hyphen and a ULID. */
 #define CLUSTER_ID_SIZE 92
 
 /* Placeholder for the cluster ID while a new epoch is being created (raft/replica/new_epoch.h). A node with this ID
@@ -57,7 +57,8 @@ struct log_state {
     uint64_t first_index;          /* Index of entries[0], or the next index if there are no entries. */
     struct log_entry *entries;     /* The caller owns the array and one blob reference per entry. */
     uint32_t n_entries;
-    bool torn_tail_cut; /* If set, `note` describes the truncation for the daemon's log. */
+    /* An incomplete last write was truncated. `note` then describes the truncation for the daemon's log. */
+    bool torn_tail_cut;
     char note[LAPSE_ERROR_MESSAGE_SIZE];
 };
 
@@ -74,8 +75,8 @@ lapse_result log_open(struct disk *disk, const struct log_options *options, stru
 void log_state_free(struct log_state *state);
 void log_close(struct log *log);
 
-/* Returns true while the free space is below the reserve or the reserve is in use. New grants are then refused, but
- * revocations and expiry continue. Any thread may call this function. */
+/* Returns true while the free space is below `reserve_bytes`, or the log has started to use the reserved space. New
+ * grants are then refused, but revocations and expiry continue. Any thread may call this function. */
 bool log_is_low_on_space(const struct log *log);
 /* Returns the free space at the last check, or 0 before the first check or without a reserve. Any thread may call this
  * function. */

@@ -1,9 +1,9 @@
-/* Appends entries. Records are written to the tail segment, one sync covers many of them, and a new segment is started
- * when the tail is full.
+/* Appends entries. Records are written to the last segment (the tail), one sync covers many records, and a new segment
+ * is started when the tail is full.
  *
  * A segment is created under a temporary name, preallocated, given its header and synced before it is renamed. A named
  * segment therefore always has a header, and no record is written to a file whose name a crash could lose. The previous
- * segment is synced first, so records of two segments are never in flight together. */
+ * segment is synced first, so records of two segments are never unsynced at the same time. */
 #include "base/check.h"
 #include "base/clock.h"
 #include "raft/log/log_internal.h"
@@ -37,8 +37,8 @@ void log_check_free_space(struct log *log)
     atomic_store(&log->low_on_space, bytes < log->reserve_bytes || atomic_load(&log->reserve_is_used));
 }
 
-/* Preallocates a segment. If the disk is full, it first releases the reserve and then shrinks the segment, down to
- * `least` bytes, so that revocations can use all remaining space. */
+/* Preallocates a segment. If the disk is full, it first releases the reserved space (log_reserve.c) and then shrinks
+ * the segment, down to `least` bytes, so that revocations can use all remaining space. */
 static lapse_result preallocate_segment(struct log *log, struct disk_file *file, uint64_t least, uint64_t *size,
                                         struct lapse_error *error)
 {
@@ -213,8 +213,8 @@ static lapse_result rotate_segment(struct log *log, uint64_t space, struct lapse
     return watermark_write(log, &watermark, error);
 }
 
-/* Provides space for a record that does not fit in the tail. It starts a new segment, unless the tail is empty and thus
- * already has that name, in which case the tail is enlarged. */
+/* Provides space for a record that does not fit into the last segment, normally by starting a new segment. If the last
+ * segment is empty, a new one would get the same file name, so the last segment is enlarged instead. */
 static lapse_result extend_log(struct log *log, uint64_t space, struct lapse_error *error)
 {
     struct log_tail *tail = &log->tail;
@@ -255,8 +255,8 @@ static lapse_result entry_write(struct log *log, struct log_entry *entry, struct
                           (unsigned long long)(tail->at.index + 1));
     size_t size = record_encode(log, entry, &checksum);
     if (tail->offset + size > tail->size) {
-        /* Encode the record again after the new header, because its checksum chain and its `durable` index have
-         * changed. */
+        /* Encode the record again for the new segment, because the preceding frame's checksum and the last synced index
+         * (`durable`), which the record stores, have changed. */
         tail->pending.len -= size;
         lapse_result result = extend_log(log, size + FRAME_HEADER_SIZE, error);
         if (!lapse_is_ok(result))

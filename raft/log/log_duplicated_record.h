@@ -1,4 +1,5 @@
-/* A small value that a crash can neither lose nor roll back. It stores the vote and the watermark.
+/* A small value that a crash can neither lose nor roll back. The Raft vote and the watermark (the last acknowledged
+ * index) are each stored in such a record.
  *
  * The value and a sequence number are stored in two files, NAME-0 and NAME-1. A new value is written and synced to copy
  * 0, then to copy 1, and only then acknowledged. After a crash, the sequence numbers therefore show one of these
@@ -23,7 +24,7 @@
 #include "raft/log/disk.h"
 #include "raft/log/log_frame.h"
 
-/* One sector. Most disks write it atomically, but this code does not rely on that. */
+/* Size of one copy, which is one sector. Most disks write a sector atomically, but this code does not rely on that. */
 #define DUPLICATED_RECORD_SIZE 512u
 #define DUPLICATED_RECORD_VALUE_MAX 256u
 
@@ -43,7 +44,8 @@ void duplicated_record_copy_name(const struct duplicated_record *record, int whi
 /* Creates and syncs both files with an initial value. Their names are durable after sync_directory. */
 lapse_result duplicated_record_create(struct duplicated_record *record, struct disk *disk, const char *name,
                                       struct slice value, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads the value without writing anything. Returns DATA_LOSS if the copies do not determine it. */
+/* Reads the value without writing anything. Returns DATA_LOSS if both copies are invalid, or if they contradict each
+ * other. */
 lapse_result duplicated_record_open(struct duplicated_record *record, struct disk *disk, const char *name,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 /* Restores the stale copy, if any. Must be called before the first duplicated_record_write. */

@@ -1,9 +1,9 @@
 /* Runs the jobs of the LOG queue with group commit, and passes those of the SNAPSHOT queue to log_snapshot.c.
  *
  * A run of adjacent APPENDs is written in pieces and synced once. Of a run of adjacent VOTEs only the last is written,
- * because none is acknowledged before that one is durable. A failed write or sync leaves the disk's contents unknown,
- * and a second fsync could falsely report success. The first failure therefore *poisons* the log, which aborts all
- * later jobs. */
+ * because none of them is acknowledged before the last is durable. A failed write or sync leaves the disk's contents
+ * unknown, and a second fsync could falsely report success. The first failure therefore *poisons* the log, which aborts
+ * all later jobs. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -114,9 +114,9 @@ static lapse_result execute_commit(struct log *log, const struct storage_job *jo
     return result;
 }
 
-/* Writes the intent durably and then renames the received snapshot. After the rename, recovery can complete the
- * installation. The caller holds the mutex across both steps, so that the next transfer cannot overwrite the file
- * between them. */
+/* Durably records the intent to install the received snapshot, and then renames the snapshot. After the rename,
+ * recovery can complete the installation. The caller holds the mutex across both steps, so that the next transfer
+ * cannot overwrite the file between them. */
 static lapse_result install_adopt(struct log *log, struct snapshot_id id, struct lapse_error *error)
 {
     if (!same_snapshot(log->shared.received, id))

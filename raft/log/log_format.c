@@ -88,7 +88,7 @@ bool snapshot_meta_decode(struct slice body, struct snapshot_meta *meta)
     return true;
 }
 
-/* The number of the first field of Identity and of SnapshotMeta. */
+/* Protobuf field number of the format version, which is the first field of Identity and of SnapshotMeta. */
 #define VERSION_FIELD 1
 
 lapse_result log_reject_preview(struct slice body, const char *what, struct lapse_error *error)

@@ -51,8 +51,8 @@ void snapshot_meta_encode(struct buf *out, const struct snapshot_meta *meta);
 /* `meta->configuration` receives a new blob that the caller owns, or NULL if the configuration is empty. */
 bool snapshot_meta_decode(struct slice body, struct snapshot_meta *meta);
 
-/* Returns FAILED_PRECONDITION if `body`, a verified Identity or SnapshotMeta, was written by a preview release. `what`
- * names the directory or file in the message. */
+/* Returns FAILED_PRECONDITION if `body`, a verified Identity or SnapshotMeta, was written by a release from 0.1 to 0.4.
+ * `what` names the directory or file in the message. */
 lapse_result log_reject_preview(struct slice body, const char *what, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns DATA_LOSS, with a message that names the file, the offset and what is wrong. */

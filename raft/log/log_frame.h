@@ -6,11 +6,11 @@
  *   +------+--------+----------+----------+-------------+---------+
  *
  * `checksum` is the CRC-32 of all other bytes. `previous` is the checksum of the preceding frame, so frames form a
- * chain. A frame can thus be verified on its own, and its position separately. Bodies are protobuf messages
- * (proto/lapse/disk/v1/log.proto), except for snapshot blocks, which contain the store's bytes.
+ * chain. `checksum` thus verifies a frame's content, and `previous` verifies its position in the file. Bodies are
+ * protobuf messages (proto/lapse/disk/v1/log.proto), except for snapshot blocks, which contain the store's bytes.
  *
- * The kinds consist of bytes that are invalid in UTF-8, so that a string inside an entry cannot be mistaken for a
- * frame. */
+ * The values of `kind` consist of bytes that are invalid in UTF-8, so that a string inside an entry cannot be mistaken
+ * for a frame. */
 #ifndef LAPSE_RAFT_LOG_LOG_FRAME_H
 #define LAPSE_RAFT_LOG_LOG_FRAME_H
 

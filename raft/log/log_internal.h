@@ -13,7 +13,8 @@
  *
  * Two threads use one log. The SNAPSHOT queue owns `snapshot_queue`, and both use `shared` under its mutex. The other
  * members of struct log are atomic, are constant after log_open, or belong to the LOG queue. The mutex is held during a
- * rename and while INSTALL writes its intent, but never while a snapshot is read or written. */
+ * rename and while an INSTALL job records its intent in the watermark, but never while a snapshot is read or
+ * written. */
 #ifndef LAPSE_RAFT_LOG_LOG_INTERNAL_H
 #define LAPSE_RAFT_LOG_LOG_INTERNAL_H
 
@@ -25,7 +26,7 @@
 #include "raft/log/log_scan.h"
 #include "store/store.h"
 
-/* Free space is checked once per this many syncs, and at each rotation. */
+/* Free space is checked once per this many syncs, and whenever a new segment is started. */
 #define LOG_SPACE_SAMPLE_SYNCS 64u
 /* Encoded records are written to the disk in pieces of about this size. */
 #define LOG_WRITE_BYTES (1024u * 1024)
@@ -57,7 +58,7 @@ struct snapshot_queue {
     struct disk_file *receiving; /* Stays open after INSTALL has renamed it, until the next transfer. */
     uint64_t received_bytes;
     bool received_whole; /* The whole file has been verified. */
-    /* These two readers are independent. */
+    /* The snapshot for a follower and the backup are read independently. */
     struct snapshot_reading sending; /* For a follower: the snapshot that was current when reading began. */
     struct snapshot_reading backup;
 };
@@ -69,7 +70,7 @@ struct log_tail {
     uint64_t size;          /* Preallocated size. */
     uint64_t offset;        /* Offset of the next record, including `pending`. */
     uint64_t written;       /* End of the written records and zeros. The rest is only preallocated. */
-    struct log_position at; /* The last record, including `pending`. */
+    struct log_position at; /* Position after the last record, including the records in `pending`. */
     uint64_t synced;        /* Index of the last durable entry. */
     struct buf pending;     /* Records that are encoded but not yet written. They end at `offset`. */
 };
@@ -78,7 +79,7 @@ struct log {
     struct disk *disk;
     uint64_t segment_bytes;
     uint64_t reserve_bytes;
-    uint64_t reserve_held; /* Current size of the reserve file. */
+    uint64_t reserve_held; /* Current size of the file that reserves disk space (log_reserve.c). */
     _Atomic(bool) reserve_is_used;
     bool has_store_options;
     struct store_options store_options;
@@ -87,7 +88,7 @@ struct log {
     struct duplicated_record vote;
     struct duplicated_record watermark_record;
     struct disk_file *unsynced;
-    unsigned unsynced_watermark_slot; /* The slot to write next. */
+    unsigned unsynced_watermark_slot; /* Which of the two sectors of the file `mark` to write next (log_watermark.c). */
 
     uint64_t *segments; /* First index of each segment, ascending. The last segment is the tail. */
     size_t n_segments;
@@ -102,9 +103,11 @@ struct log {
     struct snapshot_queue snapshot_queue;
 };
 
-/* log_reserve.c: refills the reserve if enough space is free. Call it on the log's thread. */
+/* log_reserve.c: grows the file that reserves disk space back to its full size, if enough space is free. Call it on the
+ * log's thread. */
 void log_reserve_refill(struct log *log);
-/* Releases up to `bytes` of the reserve. Returns false if the reserve is empty or cannot be resized. */
+/* Frees up to `bytes` of the reserved disk space. Returns false if none is reserved or the reserve file cannot be
+ * resized. */
 bool log_reserve_release(struct log *log, uint64_t bytes);
 
 /* log_append.c */
@@ -121,8 +124,8 @@ lapse_result log_append(struct log *log, uint64_t index, struct log_entry *entri
 lapse_result log_sync(struct log *log, struct lapse_error *error) LAPSE_MUST_USE;
 /* Removes the segments that hold only entries below `keep_from`, but never the tail. */
 lapse_result log_drop_prefix(struct log *log, uint64_t keep_from, struct lapse_error *error) LAPSE_MUST_USE;
-/* Removes every segment and starts an empty one after the snapshot. It is idempotent, and an intent must have been
- * written first. */
+/* Removes every segment and starts an empty one after the snapshot. The function is idempotent. The intent
+ * INTENT_INSTALL must be durable before it is called. */
 lapse_result log_restart_after(struct log *log, struct snapshot_id snapshot, struct lapse_error *error) LAPSE_MUST_USE;
 /* Durably replaces everything after the offset `keep` in the tail's file with zeros. */
 lapse_result tail_cut(struct log *log, uint64_t keep, struct lapse_error *error) LAPSE_MUST_USE;
@@ -136,11 +139,12 @@ lapse_result log_truncate(struct log *log, uint64_t index, struct lapse_error *e
 /* log_watermark.c */
 lapse_result watermark_write(struct log *log, const struct watermark *watermark,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns the watermark for the log's current state, without an intent. */
+/* Returns the watermark (the record of the last acknowledged index) for the log's current state, with no multi-step
+ * change in progress. */
 struct watermark watermark_now(const struct log *log);
 lapse_result unsynced_watermark_write(struct log *log, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads the highest unsynced watermark that belongs to the watermark with `sequence`. Returns false if there is
- * none. */
+/* Reads the highest acknowledged index that was written without a sync after the durable watermark with `sequence`
+ * (log_watermark.c). Returns false if there is none. */
 bool unsynced_watermark_read(struct disk *disk, struct disk_file *file, uint64_t sequence,
                              struct unsynced_watermark *unsynced);
 

@@ -2,8 +2,8 @@
  * that a node's data directory has lost data or was replaced.
  *
  * A position consists of the node's term and the index of its last entry, and is ordered by term first. The index is 0
- * if that entry has an earlier term, because a later leader may replace such entries. The functions are pure, and the
- * simulator checks the invariant on all nodes. */
+ * if the last entry is from an earlier term than the node's, because a later leader may replace such entries. The
+ * functions are pure, and the simulator checks on all nodes that the position never decreases. */
 #ifndef LAPSE_RAFT_LOG_LOG_POSITION_H
 #define LAPSE_RAFT_LOG_LOG_POSITION_H
 

@@ -2,7 +2,7 @@
  *
  * It reads the identity, the vote, the watermarks, the newest snapshot and then the segments, each of which must
  * continue the previous one. An invalid record is treated as corruption, unless all of these conditions identify it as
- * a torn tail:
+ * a torn tail (an incomplete last write):
  * - It is in the last segment.
  * - No later record proves that it had been synced (log_scan.h).
  * - Its index is above every acknowledged index in the watermarks and the snapshot. */
@@ -259,7 +259,8 @@ static lapse_result scan_file(struct recovery *recovery, uint64_t first, const c
     return result;
 }
 
-/* Applies the rule at the top of this file to the last segment. */
+/* Decides whether an invalid record at the end of the last segment is an incomplete last write or corruption, by the
+ * conditions at the top of this file. */
 static lapse_result check_tail(struct recovery *recovery, const char *name, struct lapse_error *error)
 {
     const struct segment_scan *scan = &recovery->tail;
@@ -298,7 +299,7 @@ static lapse_result check_term_at(const struct recovery *recovery, uint64_t inde
     return log_corrupt(error, name, 0, "the term of entry %" PRIu64 " differs from that in the %s", index, what);
 }
 
-/* Checks that the segment that was the tail when the watermark was written still exists. */
+/* Checks that the segment that was last when the watermark (the last acknowledged index) was written still exists. */
 static lapse_result check_marked_segment(const struct recovery *recovery, struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE];

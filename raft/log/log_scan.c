@@ -82,8 +82,8 @@ static bool read_next(struct reader *reader, struct segment_scan *scan, struct f
     return true;
 }
 
-/* Returns the offset of a record after `end` that was written when entry at.index + 1 had already been synced, or 0.
- * Records are aligned to 8 bytes. */
+/* Searches for proof that the invalid record at `scan->end` had been synced: a later record that was written after that
+ * sync. Returns the later record's offset, or 0 if there is none. Records are aligned to 8 bytes. */
 static uint64_t find_witness(struct reader *reader, const struct segment_scan *scan)
 {
     uint64_t bad = scan->at.index + 1;

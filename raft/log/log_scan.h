@@ -1,10 +1,10 @@
 /* Reads a segment's records through a small buffer, so that a node with little memory can still start.
  *
  * An invalid record is either the end of the log (never written), a torn tail (written but not synced before a crash)
- * or corruption. Its bytes cannot distinguish the last two, because the sectors of an unsynced write reach the disk in
- * any order, so a valid record may follow a torn one. Each record therefore stores the index up to which the log was
- * synced when it was written. A later valid record whose index covers the invalid one is a *witness*: it proves that
- * the invalid record had been synced and acknowledged, and is thus corrupt. */
+ * or corruption. The record's bytes cannot distinguish a torn tail from corruption, because the sectors of an unsynced
+ * write reach the disk in any order, so a valid record may follow a torn one. Each record therefore stores the index up
+ * to which the log was synced when it was written. A later valid record whose synced index covers the invalid record is
+ * a *witness*: it proves that the invalid record had been synced and acknowledged, and is thus corrupt. */
 #ifndef LAPSE_RAFT_LOG_LOG_SCAN_H
 #define LAPSE_RAFT_LOG_LOG_SCAN_H
 
@@ -24,11 +24,11 @@ struct segment_scan {
     struct segment_header header;
     uint32_t previous;      /* The preceding frame's checksum according to the header. */
     struct log_position at; /* Position after the last valid record. */
-    uint64_t end;           /* Offset after that record. */
+    uint64_t end;           /* File offset after the last valid record. */
     bool stopped;           /* The scan reached `stop_at` and did not read the rest. */
     bool clean;             /* Only zeros follow `end`. */
     const char *fault;      /* Describes definite corruption at `end`, or is NULL. */
-    uint64_t witness;       /* Offset of a witness for the record at `end`, or 0. */
+    uint64_t witness; /* Offset of a later record that proves that the invalid record at `end` had been synced, or 0. */
 };
 
 /* `entry` is valid only during the callback. */

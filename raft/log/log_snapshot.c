@@ -143,7 +143,8 @@ static lapse_result job_backup_save(struct log *log, struct storage_job *job, st
 {
     struct lapse_error unlinking;
     reading_close(log, &log->snapshot_queue.backup);
-    /* A backup must not push the free space below the reserve, because the cluster would then refuse new access. */
+    /* A backup must not push the free space below the size that is reserved for revocations, because the cluster would
+     * then refuse new access. */
     lapse_result result = check_free_space(log, job->size, log->reserve_bytes, "a backup", error);
     if (!lapse_is_ok(result))
         return result;

@@ -1,15 +1,15 @@
 /* Removes a suffix that a new leader's entries replace, in a way that no crash can undo:
  *
- *   1. The watermark is lowered durably, with the intent to remove the entries from INDEX on.
+ *   1. The watermark (last acknowledged index) is lowered durably, with the intent to remove entries from INDEX on.
  *   2. The segments that begin after INDEX are removed, and the directory is synced.
  *   3. The segment that contains INDEX is truncated before that record, preallocated again and synced.
  *   4. The intent is cleared durably.
  *   5. New records are written.
  *
  * After a crash before step 4, recovery finds the intent and repeats steps 2 and 3. The old records are gone before the
- * first new one is written, so none can follow it. Even if the disk lost step 3, the checksum chain would expose them.
- * Dropping the suffix before its replacement is durable is safe, because entries that conflict with a leader's were
- * never committed. */
+ * first new one is written, so no old record can follow a new one. Even if the disk lost step 3, the checksum chain
+ * would reveal the old records. Dropping the suffix before its replacement is durable is safe, because entries that
+ * conflict with a leader's were never committed. */
 #include "raft/log/log_internal.h"
 
 /* Returns the number of segments that begin at or before `index`. */

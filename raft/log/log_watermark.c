@@ -1,14 +1,14 @@
-/* The watermark records the last acknowledged index, so that a shortened log is detected. It also records intents, so
- * that a multi-step change is completed after a crash instead of being mistaken for corruption.
+/* The watermark records the last acknowledged index, so that a shortened log is detected. It also records the intent to
+ * make a multi-step change, so that the change is completed after a crash instead of being mistaken for corruption.
  *
  * The watermark is a durable duplicated record (log_duplicated_record.h). It is written at startup, when a segment is
  * started, and when a suffix or the whole log is removed.
  *
  * In between, each sync of entries is followed by an *unsynced watermark*, which alternates between two sectors of the
- * file `mark`. It is not synced, because a second sync would double the commit latency. It is never ahead of the
- * durable entries. If a machine crash loses it, only the durable watermark applies. An unsynced watermark carries the
- * sequence number of its durable watermark, so lowering that before a truncation invalidates all older unsynced
- * ones. */
+ * file `mark`. A second sync for that write would double the commit latency. An unsynced watermark is never ahead of
+ * the durable entries. If a machine crash loses it, only the durable watermark applies. An unsynced watermark carries
+ * the sequence number of its durable watermark, so lowering the durable watermark before a truncation invalidates all
+ * older unsynced watermarks. */
 #include <stdlib.h>
 
 #include "base/check.h"

@@ -31,7 +31,8 @@ static struct seal seal_of(struct slice bytes, uint64_t born)
     return seal;
 }
 
-/* Verifies and removes the seal. Returns false if it is invalid. */
+/* Verifies and removes the file's header line (the seal), which holds its checksum and creation time. Returns false if
+ * the header is invalid. */
 static bool remove_seal(struct buf *bytes, uint64_t born, enum small_file_state *state)
 {
     uint64_t sealed_born = 0;
@@ -99,7 +100,8 @@ static lapse_result replace_sealed(struct disk *disk, const char *name, struct s
     uint64_t born = 0;
     char temporary[64];
     CHECK((size_t)snprintf(temporary, sizeof temporary, "%s.tmp", name) < sizeof temporary);
-    /* Remove any file that a crash has left instead of overwriting it, because it has an older birth time. */
+    /* Remove a temporary file that a crash has left instead of overwriting it, because it would keep its older creation
+     * (birth) time. */
     lapse_result result = disk->ops->unlink(disk, temporary, error);
     if (lapse_is_ok(result) || result.code == LAPSE_NOT_FOUND)
         result = disk->ops->open(disk, temporary, true, &file, error);
@@ -125,8 +127,8 @@ static bool appears_copied(struct disk *disk, const char *name, size_t len)
     return lapse_is_ok(result) && state == SMALL_FILE_COPIED;
 }
 
-/* Some file servers give a renamed file the birth time of the file that it replaces. If that happens, the file is
- * written again without a birth time. */
+/* Some file servers give a renamed file the creation (birth) time of the file that it replaces. If that happens, the
+ * file is written again without a birth time in its header. */
 lapse_result small_file_write(struct disk *disk, const char *name, struct slice bytes, bool durable,
                               struct lapse_error *error)
 {

@@ -1,8 +1,8 @@
 /* The storage jobs that a replica submits, and their execution.
  *
- * A replica never blocks on the disk. It fills in a `struct storage_job`, passes it to its driver, and gets it back
- * through replica_storage_done. In `lapsed`, the driver is a pair of threads (raft/log/disk_thread.h). The simulator
- * runs the same storage_execute on a virtual disk in virtual time.
+ * A replica never blocks on the disk. It fills in a `struct storage_job`, passes it to its driver (the code that does
+ * its I/O), and gets it back through replica_storage_done. In `lapsed`, the driver is a pair of threads
+ * (raft/log/disk_thread.h). The simulator runs the same storage_execute on a virtual disk in virtual time.
  *
  *   queue LOG       VOTE, APPEND, SNAPSHOT_COMMIT, SNAPSHOT_INSTALL, LOAD    in order; one sync per run of appends
  *   queue SNAPSHOT  SAVE, READ, RECEIVE, RESTORE, BACKUP_*                   in order; may take seconds
@@ -34,7 +34,7 @@ struct snapshot_meta {
     struct blob *configuration; /* In libraft's encoding. */
 };
 
-/* Maximum size of one BACKUP_READ. It is large so that a distant client needs few round trips. */
+/* Maximum number of bytes that one BACKUP_READ returns. It is large so that a distant client needs few round trips. */
 #define STORAGE_BACKUP_PIECE (1024u * 1024)
 
 enum storage_queue { STORAGE_QUEUE_LOG, STORAGE_QUEUE_SNAPSHOT };
@@ -44,14 +44,16 @@ enum storage_job_type {
     STORAGE_APPEND,           /* Persists entries from `index` on, replacing existing ones. */
     STORAGE_SNAPSHOT_COMMIT,  /* Makes the saved file current. Entries before `keep_from` may be dropped. */
     STORAGE_SNAPSHOT_INSTALL, /* Makes the received file current, and restarts the log after meta.index. */
-    STORAGE_LOAD,             /* Rereads a prefix of the entries `index` to `upto`, unless they were dropped. */
-    STORAGE_SAVE,             /* Writes `view` and `meta` to the file that COMMIT renames. */
-    STORAGE_READ,             /* Reads up to LIMIT_SNAPSHOT_CHUNK bytes of the snapshot at `offset`. */
-    STORAGE_RECEIVE,          /* Writes `chunk` at `offset` (0 starts a new file). `last` verifies the file. */
-    STORAGE_RESTORE,          /* Builds a store from the received, verified file. */
-    STORAGE_BACKUP_SAVE,      /* Writes `view` and `meta` to a file that later snapshots do not replace. */
-    STORAGE_BACKUP_READ,      /* Reads up to STORAGE_BACKUP_PIECE bytes of the backup at `offset`. */
-    STORAGE_BACKUP_END        /* Deletes the backup. */
+    /* Reads the entries from `index` on, at most up to `upto`, from the disk again. Returns none if they were
+     * compacted. */
+    STORAGE_LOAD,
+    STORAGE_SAVE,        /* Writes `view` and `meta` to the file that COMMIT renames. */
+    STORAGE_READ,        /* Reads up to LIMIT_SNAPSHOT_CHUNK bytes of the snapshot at `offset`. */
+    STORAGE_RECEIVE,     /* Writes `chunk` at `offset` (0 starts a new file). `last` verifies the file. */
+    STORAGE_RESTORE,     /* Builds a store from the received, verified file. */
+    STORAGE_BACKUP_SAVE, /* Writes `view` and `meta` to a file that later snapshots do not replace. */
+    STORAGE_BACKUP_READ, /* Reads up to STORAGE_BACKUP_PIECE bytes of the backup at `offset`. */
+    STORAGE_BACKUP_END   /* Deletes the backup. */
 };
 
 struct storage_job {
@@ -65,12 +67,14 @@ struct storage_job {
     struct log_entry *entries;
     uint32_t n_entries;
     /* For snapshot and backup jobs. */
-    struct snapshot_meta meta; /* Input. READ outputs the file's metadata, which reveals a newer snapshot. */
+    /* Input, except for READ, which outputs the file's metadata so that the caller can detect a newer snapshot. */
+    struct snapshot_meta meta;
     uint64_t keep_from;
-    struct store_view *view; /* Read by SAVE and BACKUP_SAVE on the disk thread. The submitter frees it. */
+    /* The frozen state of the store that SAVE and BACKUP_SAVE read on the disk thread. The submitter frees it. */
+    struct store_view *view;
     uint64_t offset;
-    struct blob *chunk; /* Output of READ, and input of RECEIVE. */
-    bool last;          /* Output of READ, and input of RECEIVE. */
+    struct blob *chunk; /* Bytes of a snapshot file: the output of READ, and the input of RECEIVE. */
+    bool last;          /* `chunk` ends the file. Output of READ, and input of RECEIVE. */
     /* Output of READ and BACKUP_SAVE: the file's size. Input of BACKUP_SAVE and RECEIVE: an upper bound of that
      * size. */
     uint64_t size;

@@ -1,11 +1,11 @@
-/* The files are small, sealed text files (raft/log/small_file.h):
+/* The files are small text files with a checksum header (raft/log/small_file.h):
  *
  *   lapse-homes 2
  *   own 0123456789abcdef
  *   2 fedcba9876543210 7 4711 0123456789abcdef
  *
  * There is one line like the last for each member. It contains the node ID, the directory ID, the position (term and
- * index), and the instance of the process that reported the position. */
+ * index), and the random ID (instance) of the process that reported the position. */
 #include "raft/peers/directory_ids.h"
 
 #include <inttypes.h>
@@ -18,8 +18,8 @@
 #define NAME "homes"
 #define NAME_SPARE "homes.spare"
 #define FILE_BYTES_MAX (SMALL_FILE_SEAL_SIZE + DIRECTORY_IDS_BYTES_MAX)
-/* Maximum delay by which one process's reports on two links can be reordered. A link without a Hello is closed after 10
- * s. */
+/* Maximum time by which two position reports of one process can be reordered if they use different links. It exceeds
+ * the 10 s after which a link without a Hello frame is closed. */
 #define REORDERED_MS_MAX 15000
 
 void directory_ids_print(const struct directory_ids *ids, struct buf *text)
@@ -126,8 +126,8 @@ static void update_position(struct directory_id *known, const struct directory_c
     known->reported_ms = now_ms;
 }
 
-/* Returns true if the node's log has regressed. A process that resumes from an older memory snapshot keeps its instance
- * but reports a lower position than before. */
+/* Returns true if the node's log has regressed. A process that resumes from an older memory snapshot keeps its random
+ * process ID (`instance`) but reports a lower position than before. */
 static bool was_rolled_back(const struct directory_id *known, const struct directory_claim *claim, int64_t now_ms)
 {
     if (claim->instance != known->instance)

@@ -7,9 +7,9 @@
  *   never decreases. If a process starts with a lower position than an earlier process reported, its directory was
  *   rolled back (from a backup or a machine snapshot) or its disk has lost writes.
  *
- * Each Hello carries both values. The other nodes record them and reject a node that fails either check. It must then
- * be removed and replaced by a node with a new ID. This is trust on first use, so a node that has never been linked
- * with it cannot detect the change.
+ * Each Hello (the first frame on a link) carries the directory ID and the position. The other nodes record them and
+ * reject a node that fails either check. That node must then be removed and replaced by a node with a new ID. This is
+ * trust on first use, so only nodes that were connected to it before can detect the change.
  *
  * The records are stored in two copies of the file `homes`, each of which reveals whether it was copied
  * (raft/log/small_file.h). Both are rewritten at each start and stop, so that restored old versions are also detected.
@@ -25,14 +25,16 @@ struct directory_claim {
     uint64_t id;
     uint64_t instance; /* Identifies the node's process. */
     struct log_position position;
-    struct log_position found; /* The position when that process started. */
+    struct log_position found; /* The log's position when the node's process started. */
 };
 
 struct directory_id {
     uint64_t node, id;
     struct log_position position;
-    uint64_t instance;   /* The process that reported the position. */
-    int64_t reported_ms; /* Local boot time of that report, or 0 if an earlier local process received it. */
+    uint64_t instance; /* The process that reported the position. */
+    /* Local boot time at which the position was reported, or 0 if an earlier process of this node received the
+     * report. */
+    int64_t reported_ms;
 };
 
 struct directory_ids {
@@ -48,11 +50,12 @@ struct directory_ids {
  * outlive `directory_ids`. */
 lapse_result directory_ids_open(struct directory_ids *directory_ids, struct disk *disk,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* Rewrites both files, and generates a directory ID if there is none. They then count as originals. The function
- * blocks. */
+/* Rewrites both files, and generates a directory ID if there is none. The rewritten files no longer count as copies.
+ * The function blocks. */
 lapse_result directory_ids_save(struct directory_ids *directory_ids, struct lapse_error *error) LAPSE_MUST_USE;
 /* directory_ids_print writes the content that directory_ids_save would write, to an empty buffer of at least this size.
- * A caller can use it to preserve positions between two saves across a crash of this process. */
+ * A caller can store that content elsewhere, so that the positions reported since the last save survive a crash of this
+ * process. */
 #define DIRECTORY_IDS_BYTES_MAX (112u * (LIMIT_PEERS + 2))
 void directory_ids_print(const struct directory_ids *directory_ids, struct buf *text);
 /* Adopts the positions in the output of directory_ids_print that are higher than the known ones. Everything else is

@@ -1,7 +1,8 @@
 /* The frames that nodes exchange. Their schema is proto/lapse/peer/v1/peer.proto.
  *
- * Every frame has the same envelope, with the sender's term, clocks and stamp, and an echo of the recipient's latest
- * stamp. Any frame therefore serves as evidence of leadership (raft/time/evidence.h) and as a sample of cluster time
+ * Every frame has the same header, called the envelope. It holds the sender's term, its clocks, its stamp (a strictly
+ * increasing timestamp), and an echo of the latest stamp that the sender has received from the recipient. Any frame
+ * therefore serves as evidence of leadership (raft/time/evidence.h) and as a sample of cluster time
  * (raft/time/cluster_clock.h).
  *
  *   VOTE_REQUEST, VOTE       elections                            candidate <-> voters
@@ -26,7 +27,8 @@
 #include "raft/peer_codecs.h"
 #include "raft/log/storage.h"
 
-/* Far beyond any real date, and small enough that sums and multiplication by 1000 cannot overflow. */
+/* Maximum valid time in a frame. It is far beyond any real date, and small enough that sums and multiplication by 1000
+ * cannot overflow. */
 #define MESSAGE_TIME_MAX (1ull << 52)
 #define MESSAGE_CONFIGURATION_MAX 4096u
 /* The resource that a node lacks: memory (values up to REPLICA_MEMORY_SHORT in raft/replica/replica.h) or disk
@@ -35,7 +37,8 @@
 #define MESSAGE_SHORTAGE_DISK 3u
 #define MESSAGE_SHORTAGE_MAX MESSAGE_SHORTAGE_DISK
 
-/* The state of a node's local snapshot (raft/replica/replica_snapshot.c). */
+/* Whether a node is waiting to write a local snapshot or is writing one. Nodes take turns
+ * (raft/replica/replica_snapshot.c). */
 enum message_turn { MESSAGE_TURN_NONE, MESSAGE_TURN_WAITS, MESSAGE_TURN_WRITES };
 
 enum message_type {
@@ -59,18 +62,23 @@ enum message_type {
 };
 #define MESSAGE_TYPES 18u
 
-/* `leading` means that the sender is the leader of `term`. `life` is a random, nonzero ID of the sender's process, and
- * stamps are comparable only within one life. */
+/* The header of every frame. `leading` means that the sender is the leader of `term`. `life` is a random, nonzero ID of
+ * the sender's process. `stamp` is a strictly increasing timestamp, which is comparable only with other stamps of the
+ * same process. */
 struct message_envelope {
     uint64_t term;
     bool leading;
     uint64_t life, stamp;
-    uint64_t echo_life, echo_stamp; /* The recipient's latest life and stamp that the sender has received, or 0. */
-    int64_t time_us;                /* The sender's cluster time, or 0 if it is unknown. */
-    uint64_t time_era;              /* The era of that time (raft/time/cluster_clock.h). */
-    int64_t wall_ms;                /* The sender's wall clock. */
-    int64_t upper_us;               /* The sender's upper bound of cluster time, or 0 if it is unknown. */
-    uint32_t silent_members;        /* From a leader: see replica_silence.c. */
+    /* The `life` and `stamp` of the latest frame that the sender has received from the recipient, or 0. */
+    uint64_t echo_life, echo_stamp;
+    int64_t time_us; /* The sender's cluster time, or 0 if it is unknown. */
+    /* The era of `time_us`: the term of the leader that last set cluster time from the wall clocks
+     * (cluster_clock.h). */
+    uint64_t time_era;
+    int64_t wall_ms;  /* The sender's wall clock. */
+    int64_t upper_us; /* The sender's upper bound of cluster time, or 0 if it is unknown. */
+    /* Set by a leader: a bit mask of the members that do not respond to it (replica_silence.c). */
+    uint32_t silent_members;
 };
 
 /* A decoded frame, whose slices are borrowed from the encoded one. Each type's own fields are in a member of the union.

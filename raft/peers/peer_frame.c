@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "raft/limits.h"
 
-/* A larger buffer is freed after its frame has been processed. */
+/* A receive buffer that has grown beyond this size is freed after its frame has been processed. */
 #define KEEP_BYTES (64u * 1024)
 
 enum {

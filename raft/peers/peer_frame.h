@@ -12,8 +12,8 @@
  *
  * Unknown fields from a newer release are skipped only in a Hello. In other frames, new fields require a new feature
  * level. The instance is a random number per process, which distinguishes a process that reconnects from a second
- * process with the same identity. A node that rejects a link sends the reason as the refusal, for the other node's log.
- * raft/peers/directory_ids.h explains the directory ID and the positions. */
+ * process with the same identity. A node that rejects a link sends the reason in the field `refusal`, so that the other
+ * node can log it. raft/peers/directory_ids.h explains the directory ID and the positions. */
 #ifndef LAPSE_RAFT_PEERS_PEER_FRAME_H
 #define LAPSE_RAFT_PEERS_PEER_FRAME_H
 
@@ -30,11 +30,12 @@
 /* Maximum size of the configuration in a Hello, enough for nine nodes with 70-byte names. A larger configuration is
  * omitted. */
 #define PEER_MEMBERS_MAX 768u
-/* Refusals that the receiving node compares exactly and acts on: it was removed, or it is too old for the cluster's
- * feature level. */
+/* Reasons for rejecting a link that the rejected node compares exactly and acts on: it was removed, or it is too old
+ * for the cluster's feature level. */
 #define PEER_REFUSAL_REMOVED "your node was removed from the cluster"
 #define PEER_REFUSAL_TOO_OLD "your release does not support the cluster's feature level; upgrade your node"
-/* The same for a node whose data directory was rolled back (directory_ids.h). */
+/* The reason that is sent to a node whose data directory was rolled back (directory_ids.h). That node compares it
+ * exactly and acts on it. */
 #define PEER_REFUSAL_ROLLED_BACK "your data directory was rolled back to an older state"
 
 struct peer_hello {
@@ -42,14 +43,15 @@ struct peer_hello {
     struct slice cluster; /* Empty if the node has not joined a cluster yet. */
     uint64_t node;
     uint64_t instance;
-    struct slice refusal;         /* Empty if the link is accepted. */
+    struct slice refusal;         /* The reason for rejecting the link, or empty if it is accepted. */
     uint64_t directory_id;        /* ID of the data directory, or 0 if it is absent. */
     struct log_position position; /* Current position of the log. */
     struct log_position found;    /* Position of the log when the process started. */
     uint64_t level;               /* The highest feature level that the node supports (proto/command/levels.h). */
     uint64_t login_port;          /* 0 if the node has none. */
-    struct slice release;         /* For display only. */
-    struct slice members;         /* Input for members_decode, or empty. */
+    struct slice release;         /* The node's release version, for display only. */
+    /* The latest Raft configuration that the node has applied, encoded for members_decode, or empty. */
+    struct slice members;
     uint64_t members_index;
     struct slice client_endpoint; /* "host:port", or empty. */
 };

@@ -1,14 +1,14 @@
 /* Manages the peers and the connections to and from them.
  *
  * A *peer* is another node, with its address and the outgoing link on which this node sends. It exists from peers_set
- * to peers_remove. A *link* is one outgoing or incoming TLS connection, which its stream's on_close frees.
+ * to peers_remove. A *link* is one outgoing or incoming TLS connection, which is freed when its stream calls on_close.
  *
  *   link:  connecting --on_open--> greeting --Hello--> up --> ending --on_close--> freed
  *                 \____________________\_______________\_____^
  *
  * The dialing side sends its Hello first. The accepting side responds with its own Hello or a refusal. A peer's retry
- * timer runs whenever it has no outgoing link. Everything runs on the loop, and the owner's callbacks never run inside
- * the owner's calls. */
+ * timer runs whenever it has no outgoing link. Everything runs on the loop, and no callback of the handler runs from
+ * within a call to a peers_* function. */
 #include "raft/peers/peers.h"
 
 #include <stdio.h>
@@ -177,9 +177,9 @@ void peers_report_incoming(const struct link *link, const struct lapse_error *wh
         peers_report(peers, link->id, false, why == NULL, why);
 }
 
-/* Schedules the next attempt. The first one after losing a link is immediate, because it distinguishes an exited
- * process from a broken link. A short-lived link gets the backoff instead, or both sides could reconnect in a tight
- * loop. */
+/* Schedules the next attempt. The first attempt after losing a link is immediate, because its result distinguishes an
+ * exited process from a broken link. A short-lived link gets the backoff instead, because otherwise both sides could
+ * reconnect in a tight loop. */
 static void schedule_retry(struct peer *peer, bool lost)
 {
     if (lost && uv_now(peer->peers->loop) - peer->up_at >= STEADY_MS)
@@ -224,7 +224,8 @@ static void on_close(struct stream *stream, const struct lapse_error *why)
     if (link->outgoing)
         report_outgoing(link, reason);
     else if (!link->up || peers_find_incoming(link->peers, link->id) == NULL)
-        peers_report_incoming(link, reason); /* Otherwise the peer has reconnected, which was reported. */
+        /* A link that a newer link of the peer has replaced is not reported, because the newer link was. */
+        peers_report_incoming(link, reason);
     /* The report's callback may have removed the peer or closed all peers. */
     struct peer *peer = link->peer;
     if (peer != NULL) {

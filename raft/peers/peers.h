@@ -31,27 +31,29 @@ struct peers_handler {
     /* Reports a change of a link's state, for logs, metrics and Cluster.Status. `error` is borrowed, and is set if the
      * link was lost or refused. An outgoing link that stays down is reported once per reason. Refused incoming links,
      * whose `id` may be 0, and links of unconfigured nodes are reported at most LIMIT_PEER_REFUSALS times per 10 s. An
-     * incoming link that replaces one of the same process is reported as up again, without a preceding down. */
+     * incoming link that replaces an earlier link from the same process is reported as up again, without a preceding
+     * down. */
     void (*on_link)(void *arg, uint64_t id, bool outgoing, bool up, const struct lapse_error *error);
     /* Reports that a peer's process appears to have exited: neither link is up, and its machine refuses connections to
      * its port. It is called once for each time that the peer was connected. May be NULL. */
     void (*on_gone)(void *arg, uint64_t id);
     /* Validates the data directory (directory_ids.h) of a peer that was added with peers_set. An error rejects the
-     * peer, and DATA_LOSS informs it that its directory was rolled back. If it is NULL, all are accepted. It may block
-     * for a small write, and must not call any function of this module. */
+     * peer, and DATA_LOSS informs it that its directory was rolled back. If the callback is NULL, all peers are
+     * accepted. The callback may block for a small write, and must not call any function of this module. */
     lapse_result (*on_directory)(void *arg, uint64_t id, const struct directory_claim *claim,
                                  struct lapse_error *error);
     /* Receives later reports of the peer's directory on an established link. May be NULL. */
     void (*on_progress)(void *arg, uint64_t id, const struct directory_claim *claim);
-    /* Returns true if a node whose highest feature level is `level` is too old for the cluster, which rejects it with
-     * that reason. If it is NULL, no node is too old. It must not call any function of this module. */
+    /* Returns true if a node whose highest feature level is `level` is too old for the cluster. The node is then
+     * rejected with that reason. If the callback is NULL, no node is too old. The callback must not call any function
+     * of this module. */
     bool (*is_too_old)(void *arg, uint32_t level);
-    /* Returns true if a node that was not added with peers_set has been removed from the cluster, which rejects it with
-     * that reason. If it is NULL, all such nodes may connect, as joining nodes do before they are added. It must not
-     * call any function of this module. */
+    /* Returns true if a node that was not added with peers_set has been removed from the cluster. The node is then
+     * rejected with that reason. If the callback is NULL, all unconfigured nodes may connect, as joining nodes do
+     * before they are added. The callback must not call any function of this module. */
     bool (*was_removed)(void *arg, uint64_t id, uint64_t directory_id);
     /* Returns the latest locally applied configuration and its index, which each Hello to a configured peer carries
-     * unless the slice is empty. It may be NULL, and must not call any function of this module. */
+     * unless the slice is empty. The callback may be NULL, and must not call any function of this module. */
     struct slice (*members)(void *arg, uint64_t *index);
     /* Receives the latest configuration of peer `by` from a Hello on an established link. The bytes are not validated.
      * May be NULL. */
@@ -97,7 +99,7 @@ void peers_send(struct peers *peers, uint64_t to, struct slice frame);
 /* Sets the durable log position that later Hellos carry. Call it before sending anything else that reveals the
  * position. */
 void peers_set_position(struct peers *peers, struct log_position position);
-/* Sends the position to all nodes that have a link to this node. */
+/* Sends this node's durable log position to all nodes that have a link to this node. */
 void peers_send_position(struct peers *peers);
 /* Returns the number of frames to `id` that were dropped since peers_set, or 0 for an unknown peer. */
 uint64_t peers_dropped(const struct peers *peers, uint64_t id);

@@ -236,7 +236,8 @@ static void handle_hello(struct link *link, struct slice frame)
     report_members(link, &hello);
 }
 
-/* Handles a frame on an established outgoing link, where the peer may send only Hellos with its progress. */
+/* Handles a frame on an established outgoing link, where the peer may send only Hello frames that report its log
+ * position. */
 static void handle_progress(struct link *link, struct slice frame)
 {
     const struct peers *peers = link->peers;

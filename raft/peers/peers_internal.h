@@ -21,9 +21,10 @@ struct peer {
     uint32_t retry_ms;
     bool known;   /* The outgoing link has been up since on_gone was last called. */
     bool refused; /* The latest connection attempt was refused. */
-    /* The certificate that it presented last. If that has expired, it explains a missing link. */
+    /* Validity of the certificate that the peer presented last. If it has expired, that explains why the link is
+     * down. */
     struct validity certificate;
-    uint32_t level; /* The highest feature level that it supports, or 0 before its first Hello. */
+    uint32_t level; /* The highest feature level that the peer supports, or 0 before its first Hello. */
     char release[PEER_RELEASE_SIZE], client_endpoint[PEER_ENDPOINT_SIZE];
     uint64_t up_at; /* uv_now when the outgoing link last came up. */
     uint16_t login_port;
@@ -88,7 +89,8 @@ void peers_link_end(struct link *link, enum lapse_code code, const char *text);
 /* Replaces the outgoing link to `id`, without interrupting sending, if `certificate` differs from the one that the peer
  * presented on that link. */
 void peers_follow_renewal(struct peers *peers, uint64_t id, struct validity certificate);
-/* Replaces the peer's `out` with `link` if that is its `next`. Call it when the link is up. */
+/* Makes `link` the peer's current outgoing link (`out`) if it is the pending replacement (`next`). Call it when the
+ * link is up. */
 void peers_link_take_over(struct link *link);
 /* Dials `id` immediately if it is a peer that is waiting for a retry. */
 void peers_dial_soon(struct peers *peers, uint64_t id);

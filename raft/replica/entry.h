@@ -11,7 +11,7 @@
 
 #define ENTRY_VERSION 1u
 
-/* Far beyond any real date, and small enough to convert to microseconds. */
+/* Maximum valid time of an entry. It is far beyond any real date, and small enough to convert to microseconds. */
 #define ENTRY_TIME_MS_MAX ((1ll << 52) - 1)
 
 /* Builds a batch. Call entry_begin, then entry_add for each command, and then entry_take or entry_abort. */

@@ -194,7 +194,7 @@ static struct blob *build_epoch_entry(const struct epoch_base *base, const struc
 
 /* Appends the new configuration and the command in a new term, in which this node cannot have voted. */
 static lapse_result append_epoch_entries(struct epoch_base *base, const struct members *alone, struct blob *command,
-                           struct lapse_error *error)
+                                         struct lapse_error *error)
 {
     const struct log_state *state = &base->state;
     struct storage_job *vote = job_new(STORAGE_VOTE), *append = job_new(STORAGE_APPEND);
@@ -227,8 +227,8 @@ lapse_result epoch_begin(struct epoch_base *base, const struct new_epoch *plan, 
         return result;
     int n = snprintf(cluster, CLUSTER_ID_SIZE, "%.*s.%" PRIx64, (int)name.len, (const char *)name.data, epoch);
     CHECK(n > 0 && n < CLUSTER_ID_SIZE);
-    /* If this is interrupted, the placeholder ID prevents the node from starting, whether as a member of the old
-     * cluster or with its grants still active. */
+    /* Set a placeholder cluster ID first. If the following steps are interrupted, the placeholder prevents the node
+     * from starting, either as a member of the old cluster or with its grants still active. */
     result = log_rename_cluster(base->log, CLUSTER_ID_UNFINISHED, error);
     if (lapse_is_ok(result))
         result = append_epoch_entries(base, &alone, build_epoch_entry(base, plan, served, epoch), error);

@@ -20,14 +20,15 @@ struct epoch_base {
 };
 
 struct new_epoch {
-    const char *address; /* Address at which other nodes reach this node's peer port, or NULL to keep it. */
-    uint32_t random;     /* Makes the epoch number differ from that of any other restore. */
-    int64_t wall_ms;     /* Makes the epoch number higher than that of an earlier restore. */
+    /* Address at which other nodes reach this node's peer port, or NULL to keep the current address. */
+    const char *address;
+    uint32_t random; /* Makes the epoch number differ from that of any other restore. */
+    int64_t wall_ms; /* Makes the epoch number higher than that of an earlier restore. */
     /* SPIFFE ID of a new operator, who is the only caller that is served until the cluster is opened. With NULL, all
      * operators are served. */
     const char *served;
     bool keep_grants;   /* If false, all grants are revoked. */
-    const char *reason; /* The reason that is recorded for those revocations. */
+    const char *reason; /* The reason that is recorded when the grants are revoked. */
 };
 
 /* Installs the backup `name` from the disk `from` in an empty data directory. Returns FAILED_PRECONDITION if the

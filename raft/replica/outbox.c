@@ -4,13 +4,14 @@
 
 #include "base/check.h"
 
-/* Far more than a node sends during the few milliseconds that persisting a vote takes. */
+/* Maximum total size of the queued frames. It is far more than a node sends during the few milliseconds that persisting
+ * a vote takes. */
 #define OUTBOX_BYTES_MAX (64u * 1024 * 1024)
 
 struct outbox_frame {
     struct outbox_frame *next;
     uint64_t to;
-    uint64_t barrier; /* The frame is sent once this many barriers have been passed. */
+    uint64_t barrier; /* The frame is sent once this many writes of a term or vote have completed. */
     struct buf bytes;
 };
 

@@ -3,7 +3,8 @@
  *   push --> [ f1 f2 | f3 f4 ] --> drain      |: a term or vote that must be durable before f3 is sent
  *
  * A node that revealed a term or vote and then lost it in a crash could vote twice. Every new term or vote therefore
- * raises a barrier. All frames that are pushed afterwards, related or not, wait until that write is durable. */
+ * blocks the queue with a write barrier, which is unrelated to the barrier of a revocation. All frames that are pushed
+ * afterwards, related or not, wait until that write is durable. */
 #ifndef LAPSE_RAFT_REPLICA_OUTBOX_H
 #define LAPSE_RAFT_REPLICA_OUTBOX_H
 
@@ -13,7 +14,7 @@ struct outbox_frame;
 
 struct outbox {
     struct outbox_frame *first, *last;
-    uint64_t raised, passed; /* Numbers of barriers. */
+    uint64_t raised, passed; /* Numbers of term or vote writes that were started, and that have completed. */
     uint32_t n;
     size_t bytes;
 };
@@ -23,14 +24,15 @@ void outbox_free(struct outbox *outbox);
  * protocol tolerates. */
 void outbox_push(struct outbox *outbox, uint64_t to, struct buf *frame);
 void outbox_raise(struct outbox *outbox);
-/* Passes the oldest barrier, whose write has completed. */
+/* Records that the oldest pending write of a term or vote has completed, which unblocks the frames that waited for
+ * it. */
 void outbox_pass(struct outbox *outbox);
 /* Returns true if a frame that is pushed now would have to wait. */
 static inline bool outbox_is_held(const struct outbox *outbox)
 {
     return outbox->raised != outbox->passed;
 }
-/* Passes all frames that no barrier blocks to `send`, in order. */
+/* Passes all frames that do not wait for a write of a term or vote to `send`, in order. */
 void outbox_drain(struct outbox *outbox, void (*send)(void *arg, uint64_t to, struct slice frame), void *arg);
 
 #endif

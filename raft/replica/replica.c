@@ -19,15 +19,17 @@
 #define DEFAULT_SNAPSHOT_BYTES (64ull * 1024 * 1024)
 #define DEFAULT_SNAPSHOT_ENTRIES 500000ull
 #define DEFAULT_TRAILING_ENTRIES 8192ull
-/* Two seconds of writes at full load, so that a briefly delayed follower causes no disk reads. */
+/* Default size of the applied entries that stay in memory. It is two seconds of writes at full load, so that a briefly
+ * delayed follower causes no disk reads. */
 #define DEFAULT_LOADED_BYTES (8ull * 1024 * 1024)
 #define DEFAULT_CLOCK_SKEW_MS 500u
 #define DEFAULT_WAITING 65536u
 /* Maximum number of heartbeats per election timeout. Between distant nodes, a lost packet delays all later frames,
  * including lease renewals, by a round trip, and fewer frames mean fewer losses. */
 #define HEARTBEATS_MAX 60u
-/* A contended or throttled disk takes one or two seconds at worst, and the kernel times out an unresponsive one after
- * at least 30 s. Mistaking a busy disk for a hung one costs a change of leader. */
+/* Default time without a completed write after which the disk counts as hung. A contended or throttled disk takes one
+ * or two seconds at worst, and the kernel times out an unresponsive disk after at least 30 s. Mistaking a busy disk for
+ * a hung one costs a change of leader. */
 #define DEFAULT_DISK_HANGS_MS 5000u
 /* Duration of an election, excluding disk writes and network latency. */
 #define ELECTION_MS 12
@@ -76,7 +78,8 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     replica->observer = *observer;
     replica->arg = arg;
     replica_clock_read(replica);
-    /* Mix in both clocks, so that `life` differs from the previous process's even with the same seed. */
+    /* Mix in both clocks, so that this process's ID (`life`) differs from that of the previous process even with the
+     * same seed. */
     uint64_t birth = mix_bits(options->seed ^ mix_bits((uint64_t)replica->now.boot_us) ^
                               mix_bits((uint64_t)replica->now.wall_ms << 1));
     replica->life = birth | 1;
@@ -397,7 +400,7 @@ static lapse_result dispatch_message(struct replica *replica, uint64_t from, con
             replica_send(replica, from, &(struct message){.type = MESSAGE_PROBE_ACK});
         break;
     case MESSAGE_PROBE_ACK:
-        break; /* Only its envelope matters. */
+        break; /* Only the frame's envelope (its header) matters, which was already processed. */
     case MESSAGE_LEASE:
         replica_lease_received(replica, from, message);
         break;
@@ -485,9 +488,10 @@ void replica_peer_gone(struct replica *replica, uint64_t id)
     abandon_leader(replica, id);
 }
 
-/* The node may be alive and reconnect within three round trips. An election takes about as long, and succeeds only if a
- * majority has lost contact. Nearby nodes need no such guess, because a refused connection shows within a millisecond
- * whether the process has exited. */
+/* Treats the loss of both links to a distant node as if its process had exited. The node may be alive and reconnect
+ * within three round trips. However, an election takes about as long, and succeeds only if a majority has lost contact.
+ * Nearby nodes need no such guess, because a refused connection shows within a millisecond whether the process has
+ * exited. */
 void replica_peer_lost(struct replica *replica, uint64_t id)
 {
     if (replica_round_trip_us(replica, id) >= DISTANT_ROUND_TRIP_US)
@@ -514,7 +518,8 @@ void replica_flush(struct replica *replica)
         replica_lease_flush(replica);
         replica_reads_flush(replica);
     }
-    replica_reads_finish(replica); /* Finish reads first, because some of them recheck writes. */
+    /* Finish reads first, because some writes wait for a read to confirm that they would change nothing. */
+    replica_reads_finish(replica);
     replica_writes_finish(replica);
     if (replica->stopped)
         return;

@@ -11,7 +11,7 @@
  *       \--would change nothing--> read --confirmed--> done
  *
  * A write belongs to the node that accepted it. Every command in the log carries that node's ID and a sequence number,
- * so each node recognizes its own commands when it applies them, and no result messages are needed. If the leader
+ * so each node recognizes its own commands when it applies them, and the leader need not send results. If the leader
  * fails, a forwarded write is resent to the next one with the same request key, by which the store deduplicates it.
  *
  * A command that would change nothing does not enter the log. A refusal, or the response to a retried request, is
@@ -48,8 +48,8 @@ struct replica_io {
 
 /* Notifications to the driver. NULL members are skipped. */
 struct replica_observer {
-    /* These report every applied command in log order, on every node: first its events, and then the command with the
-     * index of its entry. */
+    /* These two callbacks report every applied command in log order, on every node: first its events, and then the
+     * command with the index of its entry. */
     void (*on_event)(void *arg, const struct store_event *event);
     void (*on_applied)(void *arg, uint64_t index, const struct command *command, const struct store_outcome *outcome);
     /* An installed snapshot has replaced the store, so later events do not continue the earlier ones. */
@@ -67,8 +67,9 @@ struct replica_observer {
     /* Receives a member's audit frame of any term. `frame` is borrowed. */
     void (*on_audit)(void *arg, uint64_t from, struct slice frame);
     /* Returns true if the log may be compacted up to `revision`, because all data derived from it is durable elsewhere.
-     * It is called repeatedly while it returns false, and NULL means always true. It is overridden once the log has
-     * grown by LIMIT_LOG_HELD_SNAPSHOTS times the snapshot threshold, or when the leader sends a snapshot. */
+     * The callback is called repeatedly while it returns false, and NULL means always true. The log is compacted
+     * regardless once the log has grown by LIMIT_LOG_HELD_SNAPSHOTS times the snapshot threshold, or when the leader
+     * sends a snapshot. */
     bool (*may_drop)(void *arg, uint64_t revision);
     /* Reports a network round trip to another node, which excludes disk latency. One measurement per node runs at a
      * time. */
@@ -81,18 +82,20 @@ struct replica_options {
     uint64_t node_id;
     uint32_t election_timeout_ms; /* 0 selects 150. */
     uint32_t heartbeat_ms;        /* 0 selects 10. It is raised to at least 1/60 of the election timeout. */
-    uint64_t snapshot_bytes;      /* Log size that triggers a snapshot; more for a large state. 0 selects 64 MiB. */
-    uint64_t snapshot_entries;    /* Number of entries that triggers a snapshot. 0 selects 500,000. */
-    uint64_t trailing_entries;    /* Entries kept before a snapshot for slow followers. 0 selects 8,192. */
-    uint64_t loaded_bytes;        /* Size of the applied entries that stay in memory. 0 selects 8 MiB. */
-    uint32_t clock_skew_ms_max;   /* Wall clock skew above which on_warning is called. 0 selects 500. */
-    /* Maximum number of waiting reads, and of waiting writes per lane. More fail with RESOURCE_EXHAUSTED. 0 selects
-     * 65,536. */
+    /* Log size that triggers a snapshot. A large store raises the threshold. 0 selects 64 MiB. */
+    uint64_t snapshot_bytes;
+    uint64_t snapshot_entries;  /* Number of entries that triggers a snapshot. 0 selects 500,000. */
+    uint64_t trailing_entries;  /* Entries kept before a snapshot for slow followers. 0 selects 8,192. */
+    uint64_t loaded_bytes;      /* Size of the applied entries that stay in memory. 0 selects 8 MiB. */
+    uint32_t clock_skew_ms_max; /* Wall clock skew above which on_warning is called. 0 selects 500. */
+    /* Maximum number of waiting reads, of waiting writes that end access, and of other waiting writes. Further
+     * operations fail with RESOURCE_EXHAUSTED. 0 selects 65,536. */
     uint32_t waiting_max;
     uint32_t disk_hangs_ms; /* The disk counts as hung if no write completes for this long. 0 selects 5,000. */
     uint64_t seed;          /* Seed for election jitter. */
-    const struct clock_memory *clock; /* Saved by an earlier process of this boot, or NULL. It is copied. */
-    int64_t reached_ms;               /* The cluster time that an earlier process had reached, or 0. */
+    /* Bounds of cluster time that an earlier process saved during this boot, or NULL. The struct is copied. */
+    const struct clock_memory *clock;
+    int64_t reached_ms; /* The cluster time that an earlier process had reached, or 0. */
     struct store_options store;
 };
 
@@ -139,8 +142,9 @@ struct replica_read {
      * it responded. */
     bool whole_log;
     /* The remaining members are private. */
-    uint64_t round; /* The round that covers this read. */
-    uint64_t index; /* The index that must be applied. */
+    /* The leader's round of quorum confirmation, or the follower's READ request, that covers this read. */
+    uint64_t round;
+    uint64_t index; /* The log index that this node must apply before the read completes. */
     uint64_t end;   /* The leader's last index if `whole_log` is set, and otherwise 0. */
     int64_t deadline_us;
     int64_t leader_time_us; /* Upper bound of cluster time at `leader_stamp_us`. */
@@ -172,7 +176,7 @@ struct replica_write {
     uint8_t stage, lane;
     struct buf command;
     struct store_outcome outcome;
-    struct replica_read read; /* Confirms that the command would change nothing. */
+    struct replica_read read; /* The quorum read that confirms that the command would change nothing. */
     struct replica_write *next, *prev, *chain;
 };
 /* Starts a write with an encoded copy of `command`. `timeout_ms` must be positive and, as for reads, is capped at
@@ -233,14 +237,15 @@ uint64_t replica_life(const struct replica *replica);
 /* Returns true if this node is the leader, has established cluster time, and has applied the first entry of its term,
  * and thus everything that earlier terms committed. */
 bool replica_is_ready(const struct replica *replica);
-/* Returns the latest boot time at or after which a majority is known to have been in this leader's term. For a sole
- * voter it is the current time. Returns INT64_MIN if this node is not the leader or has no evidence yet. */
+/* Returns the leader's quorum evidence: the latest boot time at or after which a majority is known to have been in this
+ * leader's term. For a sole voter it is the current time. Returns INT64_MIN if this node is not the leader or no
+ * majority has responded yet. */
 int64_t replica_evidence_us(const struct replica *replica);
 /* Stores the IDs of the other members that do not respond to the current leader, and returns their number. The result
  * is a hint that may be wrong or out of date. It is empty until the leader of the current term has reported. */
 uint32_t replica_silent_members(const struct replica *replica, uint64_t ids[LIMIT_PEERS]);
-/* Returns the boot time at which this node won the current term, before which all votes for it were cast. Returns
- * INT64_MIN if it is not the leader. */
+/* Returns the boot time at which this node won the election for the current term. All votes for this node were cast
+ * before that time. Returns INT64_MIN if it is not the leader. */
 int64_t replica_leading_since_us(const struct replica *replica);
 /* Gets the clock state from which the next process within this boot continues. Returns false if cluster time is not
  * known. */
@@ -250,9 +255,9 @@ bool replica_get_clock(const struct replica *replica, struct clock_memory *memor
  * no entry of this term, or if this node is not the leader. */
 bool replica_acknowledged(const struct replica *replica, uint64_t id, struct log_position *position);
 
-/* Membership changes, whose outcome on_members reports. A new member is added as a spare, and replica_promote makes it
- * a voter once it has caught up. They return FAILED_PRECONDITION if this node is not a ready leader or another change
- * is in progress. */
+/* Membership changes, whose outcome on_members reports. A new member is added as a spare (a non-voter that does not
+ * receive the log yet), and replica_promote makes it a voter once it has caught up. These functions return
+ * FAILED_PRECONDITION if this node is not a ready leader or another change is in progress. */
 lapse_result replica_add(struct replica *replica, uint64_t id, const char *address,
                          struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result replica_move(struct replica *replica, uint64_t id, const char *address,
@@ -282,8 +287,8 @@ uint64_t replica_store_generation(const struct replica *replica);
  * not. */
 void replica_set_low_on_space(struct replica *replica, bool low);
 /* replica_short_of_space returns true if no majority has disk space, according to this node's information. Only a
- * leader also counts silent members. `who`, which should have this size, receives the affected nodes and their
- * reasons. */
+ * leader also counts unresponsive members as having no space. `who`, which should have REPLICA_SPACE_SIZE bytes,
+ * receives the affected nodes and their reasons. */
 #define REPLICA_SPACE_SIZE 200u
 bool replica_short_of_space(const struct replica *replica, char *who, size_t size);
 /* This node's free memory, which the driver reports about every 100 ms. TIGHT refuses new access to requesters whose
@@ -294,8 +299,8 @@ void replica_set_memory(struct replica *replica, enum replica_memory memory, uin
 /* Returns the voter with the most severe memory shortage, or 0 if there is none. The leader receives reports from all
  * voters, but other nodes know only their own state. */
 uint64_t replica_short_of_memory(const struct replica *replica);
-/* Reports the lag of data that is derived from the log, as a percentage of the maximum tolerable lag. It throttles the
- * leader (raft/time/throttle.h). */
+/* Reports the lag of data that is derived from the log (the audit database), as a percentage of the maximum tolerable
+ * lag. A high value throttles the leader (raft/time/throttle.h). */
 void replica_set_pressure(struct replica *replica, uint32_t percent);
 
 struct replica_status {
@@ -305,9 +310,10 @@ struct replica_status {
     int64_t reached_ms; /* The cluster time that this or an earlier process has reached, or 0. */
     uint64_t writes_waiting, reads_waiting;
     int64_t disk_stalled_ms; /* Time for which pending log writes have made no progress, or 0. */
-    bool disk_hangs;         /* A leader then transfers leadership, and a follower cannot acknowledge entries. */
-    int64_t round_trip_us;   /* Shortest round trip to the most distant voter, or 0 if there is none yet. */
-    uint64_t elections;      /* Number of new terms since startup. */
+    /* The disk is hung. A leader then transfers leadership, and a follower cannot acknowledge entries. */
+    bool disk_hangs;
+    int64_t round_trip_us; /* Shortest round trip to the most distant voter, or 0 if there is none yet. */
+    uint64_t elections;    /* Number of new terms since startup. */
     struct {
         uint64_t taken, begun, wrong; /* See struct consensus_hints in raft/consensus/consensus.h. */
     } hints;                          /* Hints that the leader's process has exited. */
@@ -319,7 +325,7 @@ uint32_t replica_members(const struct replica *replica, const struct replica_mem
 
 /* Builds the two entries with which `lapsed init` begins a cluster's log: the configuration and INIT. `recovery_key` is
  * passed to INIT. `policy` is an encoded policy or empty. It is applied on behalf of the first operator in the same
- * entry as INIT, so that no request can come between them. */
+ * entry as INIT, so that no request is decided before the policy exists. */
 lapse_result replica_bootstrap(const struct replica_member *members, uint32_t n, const char *cluster,
                                const char *first_operator, struct slice recovery_key, struct slice policy,
                                struct log_entry entries[2], struct lapse_error *error) LAPSE_MUST_USE;

@@ -1,6 +1,7 @@
 /* Applies committed entries to the store of a running replica.
  *
- * It applies one slice at a time, so that catching up after a restart never blocks the loop. */
+ * It applies a bounded amount of work (a slice) at a time, so that catching up after a restart never blocks the
+ * loop. */
 #include "raft/replica/replica_internal.h"
 
 #include <raft.h>
@@ -9,7 +10,7 @@
 #include "proto/command/levels.h"
 
 /* Maximum number of commands plus events in one slice, which takes less than a millisecond including the observers.
- * Frames from peers wait no longer than that, so a lagging follower keeps acknowledging new entries. */
+ * Frames from peers wait for at most one slice, so a lagging follower keeps acknowledging new entries. */
 #define SLICE_WORK 256u
 #define SLICE_BYTES (4u * 1024 * 1024)
 
@@ -21,7 +22,7 @@ static int64_t read_boot_us(const struct replica *replica)
 }
 
 /* Decodes a command. The log's checksums are valid, so an undecodable command is not corrupt but comes from a newer
- * release. Usually the command that raises the feature level reveals this first. */
+ * release. A node that is too old usually stops earlier, at the command that raises the feature level. */
 static lapse_result decode_command(uint64_t index, const struct entry_item *item, struct command *command,
                                    struct lapse_error *error)
 {
@@ -79,7 +80,8 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
     if (item->node == replica->options.node_id) {
         replica_write_applied(replica, item->sequence, &outcome);
     } else if (own_advance) {
-        /* This is the leader's only ADVANCE in the log. */
+        /* A leader has at most one ADVANCE (the command that processes expired deadlines) in the log, so it may now
+         * propose the next. */
         int64_t now_us = read_boot_us(replica);
         replica->batch.advancing = false;
         throttle_advanced(&replica->throttle, now_us, now_us - since_us,
@@ -110,7 +112,7 @@ void replica_apply(struct replica *replica)
     uint32_t work = 0;
     size_t bytes = 0;
     replica->more_to_apply = false;
-    /* While a snapshot is being installed, the commit index is ahead of the tail. */
+    /* While a snapshot is being installed, the commit index is ahead of the in-memory log. */
     while (!replica->stopped && !consensus_installing(replica->core) &&
            replica->applied < consensus_commit(replica->core)) {
         uint64_t index = replica->applied + 1;
@@ -123,7 +125,7 @@ void replica_apply(struct replica *replica)
         bytes += entry->data == NULL ? 0 : entry->data->len;
         /* Callbacks that run during this entry must already see it as applied. */
         replica->applied = index;
-        lapse_result result = lapse_ok(); /* A barrier entry needs no work. */
+        lapse_result result = lapse_ok(); /* A libraft barrier entry is a no-op. */
         if (entry->type == RAFT_COMMAND)
             result = apply_commands(replica, index, entry, &work, &error);
         else if (entry->type == RAFT_CHANGE)

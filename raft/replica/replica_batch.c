@@ -4,9 +4,10 @@
  *   accepted by this node -----'--> all other commands --------+--> entry of up to LIMIT_ENTRY_COMMANDS, one time
  *   expired deadlines --> ADVANCE, in a separate entry after that one; at most one is in the log at a time
  *
- * A command in the log cannot be overtaken. The log therefore holds only enough unapplied commands of the second kind
- * to keep the disks busy (LIMIT_OTHERS_AHEAD_BYTES). The others wait here, where a revocation can overtake them.
- * Conversely, each entry has slots that commands which end access cannot use.
+ * A command in the log cannot be overtaken. The log therefore holds only as many unapplied commands that do not end
+ * access as are needed to keep the disks busy (LIMIT_OTHERS_AHEAD_BYTES). The rest wait here, where a revocation can
+ * overtake them. Conversely, part of each entry is reserved for the commands that do not end access, so that they
+ * cannot starve.
  *
  * raft/time/throttle.h determines the timing and the number of deadlines per ADVANCE. The store, not this file,
  * deduplicates request keys. */
@@ -22,7 +23,7 @@
 #include "proto/model.h"
 #include "store/operations/command_validate.h"
 
-/* Number of an entry's slots that commands which end access may use. */
+/* Maximum number of commands that end access in one entry. The rest of the entry is left for other commands. */
 #define ENDS_PER_ENTRY (LIMIT_ENTRY_COMMANDS / 4 * 3)
 
 /* --- Commands from other nodes ------------------------------------------------------------------------------------ */
@@ -36,8 +37,8 @@ static uint32_t roles_bound_to(const struct store *store, struct slice member)
     return 0;
 }
 
-/* Returns true for commands that are refused while disk space or memory is low. This includes terminating a session,
- * which removes no access and can be requested any number of times. */
+/* Returns true for commands that are refused while disk space or memory is low. Terminating a session is refused too,
+ * because it removes no access and can be requested any number of times. */
 static bool creates_access(const struct replica *replica, const struct command *command)
 {
     struct scim_resource resource = {0};
@@ -46,8 +47,8 @@ static bool creates_access(const struct replica *replica, const struct command *
     struct command_set_role_expiry change;
     switch (command->type) {
     case COMMAND_TERMINATE_SESSION:
-    case COMMAND_RECORD_USE:  /* The reporter keeps the records and retries. */
-    case COMMAND_SET_CATALOG: /* The enforcement point sends it again. */
+    case COMMAND_RECORD_USE:  /* The reporting point or node keeps the refused records and retries. */
+    case COMMAND_SET_CATALOG: /* The enforcement point sends a refused catalog again. */
     case COMMAND_REQUEST:
     case COMMAND_APPROVE:
     case COMMAND_SET_TOKEN:
@@ -55,7 +56,7 @@ static bool creates_access(const struct replica *replica, const struct command *
     case COMMAND_CERTIFY_ELIGIBILITY:
     case COMMAND_ENABLE_ACCOUNT:
         return true;
-    case COMMAND_PUT_SCIM_RESOURCE: /* Unless it disables a user, it only consumes space. */
+    case COMMAND_PUT_SCIM_RESOURCE: /* A SCIM resource that does not disable a user only consumes space. */
         return !scim_resource_read(command->put_scim_resource.resource, &resource) || !resource.inactive;
     case COMMAND_APPLY_CHANGES:
         for (bool good = change_set_read(command->apply_changes.changes, &set);
@@ -69,7 +70,8 @@ static bool creates_access(const struct replica *replica, const struct command *
         return command->update_scim_members.add;
     case COMMAND_SET_ROLES:
     case COMMAND_SET_ROLE_EXPIRY:
-        /* Existing roles can still be recertified, so a full disk does not make them expire. */
+        /* Refuse only a change that adds roles. Existing roles can still be recertified, so a full disk does not make
+         * them expire. */
         change = command_role_change(command);
         return (change.roles & ~roles_bound_to(replica->store, change.member)) != 0;
     default:
@@ -141,16 +143,18 @@ static lapse_result check_forwarded(const struct replica *replica, struct slice 
      * (node/core/core_upgrade.c) and that their clocks agree with a proposed time (replica_clock_admits). */
     if (command.type == COMMAND_SET_FEATURE_LEVEL || command.type == COMMAND_SET_TIME)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the leader may issue this command");
-    /* If both nodes are correct, the sender has applied more than this leader. It will retry. */
+    /* The command needs a higher feature level than this leader has applied. If both nodes are correct, the sender has
+     * applied more entries than the leader, and it will retry. */
     if (!lapse_is_ok(level_admits(store_level(replica->store), bytes, error)))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the leader has not applied the new feature level yet");
     lapse_result result = command_validate(&command, error);
     return lapse_is_ok(result) ? replica_admits(replica, bytes, error) : result;
 }
 
-/* Returns true if a FORWARD frame was delayed for too long. Its sender may by now have reported an unknown outcome, and
- * the caller may have been refused by another node. The echoed stamp bounds the frame's age, which is normally one
- * round trip. Commands that are still wanted are resent. */
+/* Returns true if a FORWARD frame was delayed for too long. The frame's commands must then not take effect: the sender
+ * may already have reported an unknown outcome, and another node may have refused the caller's retry. The leader's
+ * timestamp that the frame echoes bounds the frame's age, which is normally one round trip. The sender resends the
+ * commands whose callers are still waiting. */
 static bool is_stale(const struct replica *replica, uint64_t from, const struct message *message)
 {
     int64_t echo_us = replica_echo_us(replica, &message->envelope);
@@ -183,7 +187,7 @@ void replica_batch_forwarded(struct replica *replica, uint64_t from, const struc
             list->bytes += item->len;
             continue;
         }
-        /* If a refusal does not fit, its write times out at the sender instead. */
+        /* If a refusal does not fit into the response frame, the refused write times out at the sender instead. */
         struct message_refusal refusal = {command.sequence, error.code, slice_str(error.message)};
         if (!lapse_is_ok(message_refused_add(&refusals, refusal)))
             break;
@@ -215,8 +219,8 @@ void replica_batch_clear(struct replica *replica)
 
 /* --- Entries ------------------------------------------------------------------------------------------------------ */
 
-/* Returns the earliest time at which commands of the lane may be appended, or INT64_MAX if the lane is empty or
- * blocked. */
+/* Returns the earliest time at which commands from the queue `lane` may be appended, or INT64_MAX if that queue is
+ * empty or blocked. */
 static int64_t lane_due_us(const struct replica *replica, enum lane lane)
 {
     if (replica->batch.lanes[lane].n == 0 && replica->writes.lists[WRITE_UNSENT + lane].n == 0)
@@ -262,7 +266,7 @@ void replica_batch_add_own(struct entry_writer *writer, const struct command *co
     buf_free(&bytes);
 }
 
-/* Adds commands of a lane in order of arrival, first forwarded ones and then local ones. */
+/* Adds commands from the queue `lane` to the entry in order of arrival, first forwarded ones and then local ones. */
 static void fill_from_lane(struct replica *replica, enum lane lane, uint32_t max, struct entry_writer *writer)
 {
     struct forwarded_list *list = &replica->batch.lanes[lane];

@@ -1,17 +1,17 @@
 /* Recovers cluster time after all machines of the cluster have been rebooted.
  *
- * The wall clocks are used in that case. A voter reports its wall clock once the kernel marks it as synchronized, or
- * once it has had enough time to synchronize, because many virtual machines never set that flag. The majority's time is
- * adopted if it is plausible (raft/time/cluster_clock.h). Otherwise cluster time is unverified:
+ * Cluster time is then taken from the voters' wall clocks. A voter reports its wall clock once the kernel marks it as
+ * synchronized, or once it has had enough time to synchronize, because many virtual machines never set that flag. The
+ * majority's time is adopted if it is plausible (raft/time/cluster_clock.h). Otherwise cluster time is unverified:
  *
  *   cold start --plausible wall clocks--------> verified <-----------------------------------------------.
  *        '------implausible or unset clocks---> MARK_TIME_UNVERIFIED: all access is denied               |
  *                                                 '--the clocks or an operator set the time: SET_TIME ---'
  *
- * While it is unverified, cluster time continues from the last entry. Revocations, locks and all other writes still
+ * While cluster time is unverified, it continues from the last entry. Revocations, locks and all other writes still
  * work, but no grant allows access, because its deadline may have passed. The store records this state, so that it
- * survives a change of leader. The unverified time is never advertised as known, so that no later leader can adopt it
- * as verified. See docs/design/time.md#cold-start. */
+ * survives a change of leader. The unverified time is never advertised to other nodes as reliable, so that no later
+ * leader can adopt it as verified. See docs/design/time.md#cold-start. */
 #include <raft.h>
 
 #include "base/check.h"
@@ -23,7 +23,8 @@
 #define RECHECK_INTERVAL_US 100000
 /* A running process reads the clock more often than this, so a longer gap means that it was paused. */
 #define PAUSE_THRESHOLD_US 100000
-/* The year 2080, which is thirty years before the latest time that a frame can carry. */
+/* The latest cluster time that is accepted while the local clock is not synchronized. It is the year 2080, thirty years
+ * before the latest time that a frame can carry. */
 #define TIME_MS_MAX 3471292800000ll
 #define AHEAD_MS_MAX (366ll * 24 * 3600 * 1000)
 
@@ -39,14 +40,15 @@ void replica_clock_read(struct replica *replica)
 
 int64_t replica_wall_ms(const struct replica *replica)
 {
-    /* In a new cluster, there is no grant that a wrong clock could extend. */
+    /* A new cluster uses even an unsynchronized wall clock, because it has no grant that a wrong clock could extend. */
     bool is_usable = replica->now.wall_is_set || replica->now.boot_us >= SET_AFTER_US || replica->is_first_life;
     return is_usable ? replica->now.wall_ms : 0;
 }
 
 bool replica_clock_is_plausible(const struct replica *replica, int64_t time_ms)
 {
-    /* An unsynchronized local clock is no reference, so only a fixed limit applies then. */
+    /* An unsynchronized local clock cannot show whether the time is too far ahead, so only the fixed limit TIME_MS_MAX
+     * applies then. */
     return time_ms <= (replica->now.wall_is_set ? replica->now.wall_ms + AHEAD_MS_MAX : TIME_MS_MAX);
 }
 
@@ -114,7 +116,8 @@ lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms
         return lapse_fail(error, LAPSE_UNAVAILABLE, "this node is not the leader; send the request to node %llu",
                           (unsigned long long)replica->leader);
     struct clock_voters voters = voters_of(replica, ids);
-    int64_t wall_us = replica->now.wall_ms * 1000; /* It may be unsynchronized, but it is the only fallback. */
+    /* The local wall clock may be unsynchronized, but it is the only fallback. */
+    int64_t wall_us = replica->now.wall_ms * 1000;
     (void)cluster_clock_median_wall(&replica->clock, &voters, replica->now.boot_us, &wall_us);
     int64_t ahead_ms = time_ms - wall_us / 1000;
     if (ahead_ms >= -CLOCK_GAP_US_MAX / 1000 && ahead_ms <= CLOCK_GAP_US_MAX / 1000)
@@ -147,7 +150,8 @@ void replica_clock_check(struct replica *replica)
     }
 }
 
-/* For a time that this leader proposed, the saved offset accounts for the time that the commit took. */
+/* Handles an applied command that sets cluster time. If this leader proposed the time, the offset from the boot clock
+ * that it saved then also accounts for the duration of the commit. */
 void replica_clock_set(struct replica *replica, bool by_us)
 {
     replica->batch.setting_time = false;

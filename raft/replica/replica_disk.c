@@ -3,13 +3,14 @@
  *
  *   healthy --no pending write completes for `disk_hangs_ms`--> hung --a write completes--> healthy
  *
- * A leader can commit without its own disk, using those of its followers, so its clients are unaffected. However, its
- * unwritten entries accumulate in memory without limit, whereas a follower receives at most one window. The leader
- * therefore transfers leadership to the voter with the most durable entries, and does so again whenever it is
- * re-elected.
+ * A leader can commit without its own disk, using the disks of its followers, so its clients are unaffected. However,
+ * its unwritten entries accumulate in memory without limit, whereas a follower receives only a limited amount of
+ * unacknowledged entries. The leader therefore transfers leadership to the voter with the most durable entries, and
+ * does so again whenever it is re-elected.
  *
- * It does so only after the followers have committed without it. If they cannot, no other node could be elected,
- * because this node cannot persist its vote. A leader without a disk can at least confirm reads and leases. */
+ * The leader transfers leadership only after the followers have committed entries without its disk. If they cannot
+ * commit, no other node could be elected, because this node cannot persist its vote. A leader with a hung disk can at
+ * least confirm reads and leases. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"

@@ -44,25 +44,28 @@
 
 struct peer {
     uint64_t id;
-    uint64_t life, stamp; /* From its latest frame. */
+    uint64_t life, stamp; /* The process ID and the timestamp in the peer's latest frame. */
     int64_t last_contact_us;
-    int64_t unanswered_us; /* When the first frame since `last_contact_us` that expects a response was sent; 0: none. */
-    int64_t warned_us;     /* Time of the last warning about its wall clock, or INT64_MIN. */
-    int64_t trips_us[2];   /* Shortest round trip in the current and the previous window, or 0. */
-    int64_t window_us;     /* Start of the current window. */
-    uint64_t rtt_stamp;        /* Stamp of the outstanding frame that measures a round trip, or 0. */
-    int64_t full_us;       /* Time at which it last reported a full disk, or 0. */
-    /* The last acknowledgement sent to it. The term is 0 if there is none or after a rejection. */
+    /* When this node first sent the peer a frame that expects a response, since `last_contact_us`. 0 if there is no
+     * such frame. */
+    int64_t unanswered_us;
+    int64_t warned_us; /* Time of the last warning about the peer's wall clock, or INT64_MIN. */
+    /* Shortest round trip to the peer in the current and in the previous measurement window, or 0. */
+    int64_t trips_us[2];
+    int64_t window_us;  /* Start of the current window. */
+    uint64_t rtt_stamp; /* Timestamp of the unanswered frame that measures a round trip, or 0. */
+    int64_t full_us;    /* Time at which the peer last reported a full disk, or 0. */
+    /* The last acknowledgement that this node sent to the peer. The term is 0 if there is none or after a rejection. */
     uint64_t acked, acked_term;
     int64_t repeated_us;    /* Time at which an identical acknowledgement was last resent. */
-    enum message_turn turn; /* Its last reported snapshot state. */
-    int64_t turn_us;        /* Time of that report. */
-    uint64_t fit_life;      /* Its `life` at the last check (replica_prefer.c). */
-    uint32_t fit_checks;    /* Number of consecutive checks that found it fit to lead. */
+    enum message_turn turn; /* Whether the peer last reported that it waits to write a snapshot, or is writing one. */
+    int64_t turn_us;        /* When the peer reported `turn`. */
+    uint64_t fit_life;      /* The peer's process ID at the last check of its fitness to lead (replica_prefer.c). */
+    uint32_t fit_checks;    /* Number of consecutive checks that found the peer fit to lead. */
 };
 
-/* Commands that end access have their own lane to the log, with its own capacity, so they never wait behind commands
- * that grant access. The order of two concurrent commands is not guaranteed. */
+/* Commands that end access have their own queue (lane) to the log, with its own capacity, so they never wait behind
+ * commands that grant access. The order of two concurrent commands is not guaranteed. */
 enum lane { LANE_ENDS, LANE_OTHERS, LANES };
 
 /* The stages of a write, each of which has a list. UNSENT has one list per lane.
@@ -107,7 +110,7 @@ struct read_list {
     uint32_t n;
 };
 
-/* A follower's read request, to which the leader responds once a majority has confirmed its term. */
+/* A follower's read request, to which the leader responds once a majority has confirmed the leader's term. */
 struct remote_read {
     uint64_t from, sequence;
 };
@@ -118,13 +121,15 @@ struct reads {
     int64_t due_us;
     uint64_t next_round;
     int64_t requested_us; /* Time at which the latest READ frame was sent. */
-    /* The leader runs one round at a time. Reads that arrive during it wait for the next. */
+    /* The leader runs one round of quorum confirmation at a time. Reads that arrive during a round wait for the
+     * next. */
     bool round_running;
     uint64_t round;
-    uint64_t round_stamp; /* Evidence from a majority at or after this stamp confirms the round. */
+    uint64_t round_stamp; /* The round is confirmed once a majority has echoed this timestamp or a later one. */
     uint64_t round_index;
     int64_t probed_us;
-    struct remote_read remote[2][REMOTE_READS_MAX]; /* [0] is in the current round, and [1] waits for the next. */
+    /* Followers' reads: [0] holds those of the current confirmation round, and [1] those that wait for the next. */
+    struct remote_read remote[2][REMOTE_READS_MAX];
     uint32_t n_remote[2];
 };
 
@@ -144,12 +149,14 @@ struct forwarded_list {
 
 struct batch {
     struct forwarded_list lanes[LANES];
-    bool advancing;       /* An unapplied ADVANCE of this term is in the log. */
+    /* An ADVANCE (the command that processes expired deadlines) of this term is in the log and not applied yet. */
+    bool advancing;
     bool setting_time;    /* An unapplied SET_TIME or MARK_TIME_UNVERIFIED is in the log. */
-    int64_t right_offset; /* The offset of cluster time that this SET_TIME establishes. */
+    int64_t right_offset; /* The offset from the boot clock to cluster time that the pending SET_TIME establishes. */
 };
 
-/* A node's last report about its memory. `until_us` is 0 if it has enough or has not reported. */
+/* A node's last report of a memory shortage. `until_us` is when the report expires, or 0 if the node has enough memory
+ * or has not reported. */
 struct shortage {
     uint64_t node, bytes_max;
     int64_t until_us;
@@ -166,25 +173,27 @@ struct disk_watch {
 
 struct prefer {
     int64_t checked_us;
-    uint64_t commit; /* The commit index at that check. */
+    uint64_t commit; /* The commit index at the last check of the peers' fitness to lead. */
     bool upgrading;
     int64_t tried_us, pause_us; /* Time of the last transfer attempt and the backoff after it, or 0. */
-    int64_t tried_for_ms;       /* `set_ms` of the preference at that attempt. */
+    /* The time at which the operator had set the leader preference (`set_ms`), as of the last transfer attempt. */
+    int64_t tried_for_ms;
     /* The last leader that transferred leadership to this node. `giver` is 0 if there is none or it is no longer
      * relevant. */
     uint64_t giver, giver_life;
-    int64_t given_us, given_ms; /* Time of that transfer, in boot time and cluster time. */
+    int64_t given_us, given_ms; /* Time at which `giver` transferred leadership, in boot time and cluster time. */
 };
 
 struct backup {
-    struct replica_backup *owner; /* The reader, which may still be waiting for saving to begin, or NULL. */
+    struct replica_backup *owner; /* The caller that reads the backup or waits for saving to begin, or NULL. */
     enum { BACKUP_IDLE, BACKUP_SAVING, BACKUP_OPEN, BACKUP_ENDING } state;
 };
 
-/* A set of nodes that the operator, or a node with a newer configuration, has listed. */
+/* A set of nodes whose frames are accepted because the operator, or a node with a newer configuration, has listed
+ * them. */
 struct naming {
     uint64_t by;
-    uint64_t index; /* Index of that configuration. */
+    uint64_t index; /* Log index of the configuration that lists these nodes. */
     uint64_t ids[LIMIT_PEERS];
     uint32_t n;
 };
@@ -192,7 +201,7 @@ struct naming {
 /* Lease frames from this node to itself. */
 struct loopback {
     struct outbox frames;
-    uint64_t term; /* The term in which all of them were sent. */
+    uint64_t term; /* The term in which all of these frames were sent. */
 };
 
 struct replica {
@@ -206,14 +215,18 @@ struct replica {
     struct cluster_clock clock;
     struct evidence evidence;
     struct sender sender;
-    bool loading; /* A LOAD is in progress. Only one runs at a time, because it delays the log's syncs. */
+    /* A job that reads old entries from the disk is in progress. Only one runs at a time, because it delays the log's
+     * syncs. */
+    bool loading;
     struct outbox outbox;
     struct peer peers[PEERS_MAX];
     uint32_t n_peers;
     int64_t measured_us; /* Time at which round trips were last measured, or 0. */
     int64_t awake_us;    /* This process has run without a pause since this time. */
     uint64_t life, stamp;
-    int64_t stamp_ahead_us; /* The most by which a stamp has ever been ahead of the clock. */
+    /* The maximum by which a frame's timestamp has been ahead of the clock. Timestamps must increase strictly, so a
+     * burst of frames pushes them ahead. */
+    int64_t stamp_ahead_us;
     struct replica_time now;
 
     bool started, stopped, low_on_space;
@@ -223,19 +236,20 @@ struct replica {
     enum replica_state state;
     uint64_t leader, term;
     uint64_t elections;
-    int64_t disk_us;            /* Decaying maximum of the latency of log writes. */
-    int64_t round_trip_us;      /* Round trip to the most distant voter, or 0. */
-    bool election_is_estimated; /* The estimate reflects the current disk latency, round trips and voters. */
+    int64_t disk_us;       /* Decaying maximum of the latency of log writes. */
+    int64_t round_trip_us; /* Round trip to the most distant voter, or 0. */
+    /* The estimated duration of an election reflects the current disk latency, round trips and voters. */
+    bool election_is_estimated;
     struct disk_watch disk;
     struct {
         uint32_t members; /* Bit i is set if the member at position i does not respond to the leader. */
-        uint64_t term;    /* The term of that leader. */
+        uint64_t term;    /* The term of the leader that determined `members`. */
     } silent;
-    int64_t space_retry_us; /* Earliest time for the next transfer because of a full disk. */
+    int64_t space_retry_us; /* Earliest time at which a full disk may cause the next leadership transfer. */
     struct prefer prefer;
 
     /* A leader must apply the first entry of its term before it serves reads or expires anything. */
-    uint64_t term_entry; /* Index of that entry, or 0 until it is submitted. */
+    uint64_t term_entry; /* Index of the first entry of this leader's term, or 0 until it is submitted. */
     int64_t leading_since_us;
 
     uint64_t applied;
@@ -251,14 +265,15 @@ struct replica {
     struct loopback loopback;
     struct shortage shortages[LIMIT_PEERS];
 
-    bool taking;              /* A local snapshot is between SAVE and the end of COMMIT. */
-    struct storage_job *held; /* The COMMIT job while observer.may_drop defers it, or NULL. */
-    uint64_t held_revision;   /* Revision of the view that was saved last. */
-    struct store_view *view;  /* The view that is being written as a snapshot or a backup. */
+    bool taking; /* A local snapshot is in progress: its SAVE job has started, and its COMMIT job has not finished. */
+    /* The snapshot's COMMIT job while observer.may_drop defers the compaction of the log, or NULL. */
+    struct storage_job *held;
+    uint64_t held_revision;  /* The store's revision in the snapshot that was saved last. */
+    struct store_view *view; /* The frozen state of the store that is being written as a snapshot or a backup. */
     struct backup backup;
     uint64_t state_bytes; /* Size of the store at the last local snapshot. */
     int64_t snapshot_retry_us;
-    enum message_turn turn; /* The state that was last sent to the other nodes. */
+    enum message_turn turn; /* This node's snapshot state (waiting or writing) that was last sent to the other nodes. */
     int64_t turn_since_us, turn_sent_us;
     uint64_t snapshots_taken, snapshots_installed;
     struct transfer_send sending;
@@ -267,7 +282,7 @@ struct replica {
     bool is_first_life;           /* This process started from the state that `lapsed init` or `join` created. */
     int64_t unverified_warned_us; /* Time of the last warning about unverified time, or 0. */
 
-    uint64_t promoting; /* The spare that is catching up to become a voter, or 0. */
+    uint64_t promoting; /* The new non-voting member that is catching up to become a voter, or 0. */
 };
 
 /* --- replica.c --- */
@@ -303,7 +318,7 @@ int64_t replica_round_trip_us(const struct replica *replica, uint64_t id);
 void replica_measure(struct replica *replica);
 
 /* --- replica_silence.c --- */
-/* On the leader, determines the silent members and announces a change. */
+/* On the leader, determines which members do not respond, and announces a change of that set to the followers. */
 void replica_silence_update(struct replica *replica);
 
 /* replica_log.c. Functions that take a `void *replica` are effects of consensus, which does not know the type. */
@@ -323,7 +338,7 @@ bool replica_disk_hangs(const struct replica *replica);
 void replica_disk_check(struct replica *replica);
 
 /* --- replica_apply.c --- */
-/* Applies the next slice of committed entries. */
+/* Applies the next committed entries, up to a limit on the work per call. */
 void replica_apply(struct replica *replica);
 /* Validates an entry that the leader has sent for `index`. Returns INVALID_ARGUMENT if this release cannot decode it or
  * its time is implausible. */
@@ -352,7 +367,8 @@ int64_t replica_wall_ms(const struct replica *replica);
  * accepting a false value would be permanent. */
 bool replica_clock_is_plausible(const struct replica *replica, int64_t time_ms);
 #define REPLICA_TIME_IMPOSSIBLE "it reports a cluster time that is more than a year ahead of this node's clock"
-/* Returns true if the leader's time is established and, in case it is unverified, the store also records that. */
+/* Returns true if the leader has established cluster time. An unverified time counts only once the store records that
+ * it is unverified. */
 bool replica_knows_time(const struct replica *replica);
 /* Establishes the leader's time, and keeps checking the wall clocks while it is unverified. It is called in every flush
  * of a leader. */
@@ -409,7 +425,7 @@ lapse_result replica_memory_admits(const struct replica *replica, const struct c
 /* --- replica_space.c --- */
 /* Returns RESOURCE_EXHAUSTED if a lack of disk space forbids commands that create access. */
 lapse_result replica_space_admits(const struct replica *replica, struct lapse_error *error) LAPSE_MUST_USE;
-/* Transfers leadership if this node's disk is full. It is called in every flush. */
+/* Transfers leadership if this node's disk is full. replica_flush always calls it. */
 void replica_space_check(struct replica *replica);
 /* Returns true if the peer's disk was recently full, which disqualifies it as a transfer target. */
 bool replica_space_was_full(const struct replica *replica, const struct peer *peer);
@@ -417,7 +433,8 @@ bool replica_space_was_full(const struct replica *replica, const struct peer *pe
 /* --- replica_prefer.c --- */
 /* Records that the leader is transferring leadership to this node. */
 void replica_prefer_given(struct replica *replica, uint64_t from, const struct message *message);
-/* Transfers leadership to a node of a better rank, if there is a fit one. It is called in every flush. */
+/* Transfers leadership to a healthy node that the operator's leader preference ranks higher, if there is one.
+ * replica_flush always calls it. */
 void replica_prefer_check(struct replica *replica);
 /* On the leader, returns the best-ranked other preferred node that is fit to lead, or 0. */
 uint64_t replica_prefer_successor(const struct replica *replica);
@@ -428,7 +445,7 @@ void replica_backup_flush(struct replica *replica);
 void replica_backup_done(struct replica *replica, struct storage_job *job);
 
 /* --- replica_snapshot.c --- */
-/* Returns the metadata for the current state, with its own reference. */
+/* Returns the snapshot metadata for the current state, with its own reference to the configuration. */
 struct snapshot_meta replica_snapshot_meta(const struct replica *replica);
 void replica_snapshot_maybe_take(struct replica *replica);
 void replica_snapshot_turn_received(struct replica *replica, uint64_t from, const struct message *message);

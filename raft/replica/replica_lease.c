@@ -82,8 +82,8 @@ int64_t replica_evidence_us(const struct replica *replica)
     uint64_t since = evidence_since(&replica->evidence, replica->options.node_id);
     if (since == 0)
         return INT64_MIN;
-    /* Stamps are strictly increasing, so a burst of frames pushes them ahead of the clock. Subtract the maximum lead,
-     * which gives a time that is no later than the frame's real send time. */
+    /* The timestamps of frames are strictly increasing, so a burst of frames pushes them ahead of the clock. Subtract
+     * the maximum lead, which gives a time that is no later than the frame's real send time. */
     int64_t at_us = since == UINT64_MAX ? now.boot_us : (int64_t)since - replica->stamp_ahead_us;
     return at_us < now.boot_us ? at_us : now.boot_us;
 }

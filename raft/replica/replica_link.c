@@ -1,7 +1,7 @@
-/* Fills in and evaluates the envelopes of frames, measures round trips, and sends entries to followers.
+/* Fills in and evaluates the envelopes (headers) of frames, measures round trips, and sends entries to followers.
  *
- * An envelope is filled in when the frame is built, not when it is sent. If a barrier delays the frame, the envelope
- * describes an earlier moment, which all receivers must assume anyway. */
+ * An envelope is filled in when the frame is built, not when it is sent. If the frame waits for a vote to be persisted
+ * (outbox.h), the envelope describes an earlier moment, which all receivers must assume anyway. */
 #include "raft/limits.h"
 #include "raft/replica/replica_internal.h"
 
@@ -53,9 +53,9 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
 {
     struct peer *peer = get_or_add_peer(replica, to);
     bool leads = consensus_state(replica->core) == REPLICA_LEADER;
-    /* Receivers treat a leader's time as exact. In the step in which a node is elected, its clock still holds a
-     * follower's lower bound, which must not be sent as the leader's time. An unverified time must not be sent before
-     * that state is committed, either. */
+    /* Receivers treat a leader's cluster time as exact. In the step in which a node is elected, its clock still holds a
+     * follower's lower bound, which must not be sent as the leader's time. An unverified time must not be sent either,
+     * until the command that marks it as unverified is committed. */
     bool knows_time = !leads || (replica->clock.leading && replica_knows_time(replica));
     message->envelope = (struct message_envelope){
         .term = consensus_term(replica->core),
@@ -67,13 +67,13 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
         .time_us = knows_time ? cluster_clock_now(&replica->clock, replica->now.boot_us) : 0,
         .time_era = cluster_clock_era(&replica->clock),
         .wall_ms = replica_wall_ms(replica),
-        /* Send an unverified time without an upper bound, so that no node adopts it as known. */
+        /* Send an unverified time without an upper bound, so that no node adopts it as verified. */
         .upper_us =
             replica->clock.is_unverified ? 0 : cluster_clock_upper_estimate(&replica->clock, replica->now.boot_us),
         .silent_members = leads && replica->silent.term == consensus_term(replica->core) ? replica->silent.members : 0,
     };
-    /* A follower expects the leader's next heartbeat. If it is elected instead, it can immediately report the old
-     * leader as silent. */
+    /* A follower also tracks whether the leader responds, by waiting for its next heartbeat. If the follower is elected
+     * instead, it can immediately report the old leader as unresponsive. */
     if (peer->unanswered_us == 0 && (leads || to == consensus_leader(replica->core)))
         peer->unanswered_us = replica->now.boot_us;
     if (peer->rtt_stamp == 0 && is_answered_at_once(message))
@@ -111,8 +111,8 @@ static void check_wall_clock(struct replica *replica, struct peer *peer, int64_t
     replica_warn(replica, &error);
 }
 
-/* Reports a round trip to the observer. Only the first frame that echoes the stamp counts, because later ones may have
- * waited for a disk. */
+/* Reports a round trip to the observer. Only the first frame that echoes the measuring frame's timestamp counts,
+ * because later frames may have waited for a disk. */
 static void report_round_trip(struct replica *replica, struct peer *peer, int64_t echo_us, int64_t trip_us)
 {
     if (peer->rtt_stamp == 0 || (uint64_t)echo_us < peer->rtt_stamp)
@@ -172,8 +172,8 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
         evidence_add(&replica->evidence, from, envelope->echo_stamp);
 }
 
-/* Round trips are measured between all members, because an election needs them between followers, which otherwise
- * exchange no frames. */
+/* Round trips are measured between all members, because estimating an election's duration needs the round trips between
+ * followers, which otherwise exchange no frames. */
 
 int64_t replica_round_trip_us(const struct replica *replica, uint64_t id)
 {
@@ -192,7 +192,7 @@ void replica_measure(struct replica *replica)
     const struct members *members = consensus_members(replica->core);
     bool is_early = replica->measured_us != 0 && replica->now.boot_us - replica->measured_us < MEASURE_EVERY_US;
     if (is_early || members_find(members, replica->options.node_id) == NULL)
-        return; /* A removed node sends no probes. */
+        return; /* A removed node measures no round trips. */
     replica->measured_us = replica->now.boot_us;
     for (uint32_t i = 0; i < members->n; i++) {
         struct message probe = {.type = MESSAGE_PROBE};
@@ -235,7 +235,7 @@ void replica_pump(struct replica *replica, uint64_t to)
         return; /* If another follower's entries are being loaded, the next heartbeat retries. */
     int64_t last_contact_us = get_or_add_peer(replica, to)->last_contact_us;
     if (last_contact_us == 0 || replica->now.boot_us - last_contact_us > ROUND_TRIP_US_MAX)
-        return; /* The follower is down, so the same entries would be loaded repeatedly. */
+        return; /* Load no entries for a follower that is down, because they would be read from the disk repeatedly. */
     struct storage_job *job = replica_job(STORAGE_LOAD);
     job->index = index;
     job->up_to = up_to;
@@ -281,9 +281,9 @@ static void on_replicate(void *arg, uint64_t to, uint64_t index, uint64_t index_
 }
 
 /* Returns true for a duplicate acknowledgement that can be dropped. libraft also responds to the empty APPEND that
- * announces each commit. Such a response only shows liveness but costs as much as any frame, so an occasional one is
- * enough. All are sent while a disk write is pending, because the leader would otherwise take that write's
- * acknowledgement as the response and overestimate the round trip. */
+ * announces each commit. Such a response only shows liveness but costs as much as any frame, so an occasional response
+ * is enough. No acknowledgement is dropped while a disk write is pending, because the leader would otherwise take that
+ * write's acknowledgement as the response and overestimate the round trip. */
 static bool is_redundant_ack(struct replica *replica, uint64_t to, const struct message *message)
 {
     if (message->type != MESSAGE_APPEND_RESULT)

@@ -117,7 +117,7 @@ lapse_result replica_remove(struct replica *replica, uint64_t id, struct lapse_e
     return submit_members(replica, &members, error);
 }
 
-/* Makes the spare, which has caught up, a voter. */
+/* Makes the new member a voter, now that it has caught up. */
 static void finish_promotion(struct replica *replica)
 {
     struct members members;

@@ -1,10 +1,11 @@
 /* When any voter runs low on memory, the leader refuses commands that create access before they enter the log. All
- * nodes hold the same state, so a command that does not fit would crash that node, and a majority of such nodes would
- * stop the cluster.
+ * nodes hold the same state, so a command that does not fit would crash the node that is low on memory, and a majority
+ * of such nodes would stop the cluster.
  *
  *   each node --every 100 ms while memory is low--> SHORTAGE --> leader: refuses commands that create access
  *
- * A report expires after one second. A failed node therefore blocks nothing, and recovery needs no frame. */
+ * A report expires after one second. A failed node therefore blocks nothing, and a node that has enough memory again
+ * just stops reporting. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"

@@ -9,15 +9,16 @@
  * Each such transfer improves the rank, so transfers alone cannot loop. If the better node cannot win or keep
  * leadership, each leader doubles its backoff with every attempt.
  *
- * A transfer that did not improve the rank had another cause, such as an operator's `transfer`, a shutdown or a bad
- * disk. The new leader then holds off until the old one has restarted or disappeared, until an operator sets the
- * preference again, or for at most ten minutes. */
+ * A transfer that did not improve the rank was not caused by the preference but, for example, by an operator's
+ * `transfer`, a shutdown or a bad disk. The new leader then makes no transfer of its own for up to ten minutes. That
+ * pause ends early if the old leader restarts or disappears, or if an operator sets the preference again. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/minmax.h"
 
 #define SECOND_US (1000ll * 1000)
-/* Checks are counted instead of timed, because a paused process has observed nothing. */
+/* A voter is fit to lead after FIT_CHECKS consecutive good checks. Checks are counted instead of measuring elapsed
+ * time, because a leader whose process was paused has observed nothing during the pause. */
 #define CHECK_INTERVAL_US (SECOND_US / 2)
 #define FIT_CHECKS 6u
 #define SILENCE_US SECOND_US
@@ -25,7 +26,8 @@
  * gone. */
 #define SETTLED_US (5 * SECOND_US)
 #define HOLD_OFF_US (600 * SECOND_US)
-/* A failed attempt blocks clients for an election timeout. */
+/* Backoff between attempts to transfer leadership to a preferred node. A failed attempt blocks clients for an election
+ * timeout. */
 #define BACKOFF_US_MIN (10 * SECOND_US)
 #define BACKOFF_US_MAX (3600 * SECOND_US)
 
@@ -49,7 +51,7 @@ static void update_fitness(struct replica *replica)
 {
     struct prefer *prefer = &replica->prefer;
     int64_t now_us = replica->now.boot_us;
-    /* Observations from an earlier term are not valid. */
+    /* Checks of the peers' fitness from an earlier term are not valid. */
     bool is_new = prefer->checked_us < replica->leading_since_us;
     if (replica->leading_since_us - prefer->given_us > SETTLED_US || now_us - prefer->given_us > HOLD_OFF_US)
         prefer->giver = 0;
@@ -62,7 +64,8 @@ static void update_fitness(struct replica *replica)
                       !replica_space_was_full(replica, peer);
         peer->fit_checks = is_fit ? peer->fit_checks + (peer->fit_checks < FIT_CHECKS) : 0;
         peer->fit_life = peer->life;
-        if (peer->id == prefer->giver && (peer->life != prefer->giver_life || now_us - peer->last_contact_us > SETTLED_US))
+        if (peer->id == prefer->giver &&
+            (peer->life != prefer->giver_life || now_us - peer->last_contact_us > SETTLED_US))
             prefer->giver = 0;
     }
     prefer->checked_us = now_us;
@@ -78,7 +81,8 @@ uint64_t replica_prefer_successor(const struct replica *replica)
         const struct peer *peer = &replica->peers[i];
         uint32_t rank = preference_rank(&preference, peer->id);
         /* The node may have failed since the last check. */
-        bool is_responsive = replica->now.boot_us - peer->last_contact_us < 1000ll * replica->options.election_timeout_ms;
+        bool is_responsive =
+            replica->now.boot_us - peer->last_contact_us < 1000ll * replica->options.election_timeout_ms;
         if (rank < best && peer->fit_checks == FIT_CHECKS && is_responsive)
             best = rank;
     }

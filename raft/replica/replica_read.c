@@ -4,14 +4,14 @@
  *              READ_INDEX <--'                                      |
  *              wait until applied                                   wait until applied
  *
- * A *round* records the commit index and probes all voters. Once a majority has proved that it was in this term *after*
- * the round began (raft/time/evidence.h), no other leader can have committed anything before that moment. A node that
- * has applied the recorded index has thus seen every write that was acknowledged earlier. Rounds do not overlap, and a
- * read that arrives during one joins the next.
+ * A *round* records the commit index and sends a PROBE frame to all voters. Once a majority has proved that it was in
+ * this term *after* the round began (raft/time/evidence.h), no other leader can have committed anything before that
+ * moment. A node that has applied the recorded index has thus seen every write that was acknowledged earlier. Rounds do
+ * not overlap, and a read that arrives during a round joins the next round.
  *
- * A follower's READ is itself such a proof for the reads that it covers, because it was sent after they began and
- * carries the term. With three voters, the follower and the leader are a majority, so the leader responds immediately
- * with its current commit index. With five, one more voter's proof is enough.
+ * A follower's READ itself proves that the follower was in the term after its reads began, because the frame was sent
+ * after they began and carries the term. With three voters, the follower and the leader are a majority, so the leader
+ * responds immediately with its current commit index. With five voters, one more voter's proof is enough.
  *
  * The time of a read is the leader's cluster time plus all time since the request was sent, so it is never below the
  * current cluster time. */
@@ -143,7 +143,7 @@ static void begin_round(struct replica *replica)
     struct reads *reads = &replica->reads;
     reads->round_running = true;
     reads->round = ++reads->next_round;
-    /* Only frames that are built from now on, which have later stamps, can confirm the reads of this round. */
+    /* Only frames that are built from now on, which have later timestamps, can confirm the reads of this round. */
     reads->round_stamp = replica_next_stamp(replica);
     reads->round_index = consensus_commit(replica->core);
     memcpy(reads->remote[0], reads->remote[1], sizeof reads->remote[0]);
@@ -217,8 +217,8 @@ void replica_reads_on_request(struct replica *replica, uint64_t from, const stru
 {
     struct reads *reads = &replica->reads;
     if (replica->state != REPLICA_LEADER || message->envelope.term != replica->term)
-        return; /* The follower retries once it has learned the leader and the term. */
-    /* A later request from the same node covers its earlier ones. */
+        return; /* The follower retries the read once it has learned the current leader and term. */
+    /* A later READ request from the same node also confirms its earlier reads, so keep only one request per node. */
     for (uint32_t i = 0; i < reads->n_remote[1]; i++) {
         if (reads->remote[1][i].from != from)
             continue;
@@ -257,8 +257,8 @@ void replica_reads_leader_changed(struct replica *replica)
     reads->n_remote[0] = reads->n_remote[1] = 0;
     while (reads->lists[READ_REQUESTED].first != NULL)
         move_read(reads, reads->lists[READ_REQUESTED].first, READ_NEW);
-    /* The old leader's uncommitted entries may never be committed, so request the end of the log from the new
-     * leader. */
+    /* The old leader's uncommitted entries may never be committed, so a read that waits for them must request the end
+     * of the log again from the new leader. */
     struct replica_read *next;
     for (struct replica_read *read = reads->lists[READ_APPLYING].first; read != NULL; read = next) {
         next = read->next;

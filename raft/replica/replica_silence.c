@@ -1,11 +1,13 @@
 /* Detects members that do not respond to the leader, so that their clients can move (docs/concepts/failover.md).
  *
- * A member is silent if it has not responded to a frame, although a majority has responded to one that was sent a
- * timeout later. The leader's own clock is not compared with the frame, so a leader that is paused or partitioned finds
- * no further member silent. Each frame of the leader carries the set. No guarantee depends on it. */
+ * A member is silent if it has not responded to a frame, although a majority has responded to another frame that was
+ * sent one timeout later. The rule does not use the leader's current time, so a leader that is paused or partitioned
+ * marks no further member as silent. Each frame of the leader carries the set of silent members. No guarantee depends
+ * on that set. */
 #include "raft/replica/replica_internal.h"
 
-/* The timeout is this fraction of the configured election timeout, plus two round trips to the member. */
+/* A member counts as unresponsive after the configured election timeout divided by this number, plus two round trips to
+ * the member. */
 #define ELECTION_TIMEOUT_DIVISOR 4
 
 _Static_assert(LIMIT_PEERS <= 32, "the set has one bit for each member");
@@ -37,7 +39,7 @@ void replica_silence_update(struct replica *replica)
     replica->silent.term = term;
     if ((silent & ~previous) == 0)
         return;
-    /* The followers must not wait for the next heartbeat. */
+    /* Send the changed set to the followers at once, instead of with the next heartbeat. */
     for (uint32_t i = 0; i < members->n; i++)
         if ((silent >> i & 1) == 0 && members->list[i].id != replica->options.node_id)
             replica_send(replica, members->list[i].id, &(struct message){.type = MESSAGE_PROBE});

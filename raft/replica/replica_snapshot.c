@@ -4,8 +4,9 @@
  *   threshold reached --> [wait for its turn] --> freeze, SAVE --> [deferred until observer.may_drop] --> COMMIT
  *     --> consensus and the tail drop the entries
  *
- * All nodes have the same log, so their snapshots fall due together. They take turns, so that a majority always has its
- * disk and CPUs available for commits (docs/design/replication.md#snapshots). This affects only performance.
+ * All nodes have the same log, so their snapshots fall due together. The nodes take turns, so that a majority always
+ * has its disk and CPUs available for commits (docs/design/replication.md#snapshots). Taking turns affects only
+ * performance, not correctness.
  *
  * A local snapshot and a snapshot from the leader are never in progress together, because they would make conflicting
  * changes to the log. */
@@ -16,14 +17,16 @@
 
 #define RETRY_US (10ll * 1000 * 1000)
 
-/* Each snapshot writes the whole state, so the log may grow to this fraction of the state's size. Replaying that log at
- * startup takes about half as long as loading the state. */
+/* Each snapshot writes the whole store, so no snapshot is taken until the log has reached 1/STATE_PER_LOG of the
+ * store's size. Replaying that log at startup takes about half as long as loading the store. */
 #define STATE_PER_LOG 4u
 
-/* A node repeats its state while it waits or writes, so that the state of a failed node soon expires. */
+/* A node repeats its announcement while it waits to write a snapshot or writes one. An announcement expires after
+ * TURN_VALID_US, so a failed node does not block the others for long. */
 #define TURN_REPEAT_US (100ll * 1000)
 #define TURN_VALID_US (1000ll * 1000)
-/* Margin that the event loops of two nodes may add to a round trip. */
+/* Time that a node listens for other nodes' snapshot announcements in addition to a round trip. It allows for delays in
+ * the event loops of both nodes. */
 #define TURN_LISTEN_US (20ll * 1000)
 /* Log size, as a percentage of the snapshot threshold, at which a node stops waiting for its turn. */
 #define OVERDUE_PERCENT 150u
@@ -79,8 +82,8 @@ static void announce_turn(struct replica *replica, enum message_turn turn)
 }
 
 /* Returns true if this node may write its snapshot now. It first announces that it is waiting and listens for one round
- * trip, after which it knows every node that started without having received the announcement. Among waiting nodes, the
- * lowest ID goes first. */
+ * trip, after which it has received a report from every node that started a snapshot before that announcement arrived.
+ * Among waiting nodes, the lowest ID goes first. */
 static bool has_turn(const struct replica *replica)
 {
     int64_t now_us = replica->now.boot_us;
@@ -117,7 +120,7 @@ static void submit_held_commit(struct replica *replica)
         return;
     struct storage_job *job = replica->held;
     replica->held = NULL;
-    /* Compute this only now, when the job is submitted. */
+    /* Compute the first entry to keep only when the job is submitted, because the job may have been deferred. */
     job->keep_from = consensus_keep_from(replica->core, job->meta.index, replica->options.trailing_entries);
     replica->io.storage(replica->arg, job);
 }
@@ -166,7 +169,8 @@ void replica_snapshot_maybe_take(struct replica *replica)
                  replica->now.boot_us >= replica->snapshot_retry_us && is_due(replica, 100);
     if (wants && has_turn(replica))
         start_snapshot(replica);
-    /* A backup does not wait for a turn, but it costs as much as a snapshot, so other nodes wait for it. */
+    /* A backup does not wait for other nodes' snapshots. It is announced like a snapshot, because it costs as much, so
+     * other nodes wait for it. */
     announce_turn(replica, replica->view != NULL ? MESSAGE_TURN_WRITES
                            : wants               ? MESSAGE_TURN_WAITS
                                                  : MESSAGE_TURN_NONE);
@@ -216,7 +220,7 @@ void replica_swap_store(struct replica *replica, struct store *store, const stru
     cluster_clock_applied(&replica->clock, store_time_ms(store), replica->now.boot_us);
     if (replica->observer.on_store_replaced != NULL)
         replica->observer.on_store_replaced(replica->arg);
-    /* The entries with this node's commands may be inside the snapshot, in which case they are never applied
-     * individually. */
+    /* The entries with this node's pending writes may be inside the snapshot, in which case this node never applies
+     * them individually. Treat those writes as possibly lost. */
     replica_writes_lost(replica);
 }

@@ -8,9 +8,9 @@
  * - If a majority without the leader has space, it accepts all commands and transfers leadership to one of those nodes.
  * - Otherwise, it refuses new access and names the full nodes.
  *
- * A report expires after one second, so recovery needs no frame. While any node's disk is full, a member that has long
- * been silent also counts as having no space, because the full node is then needed for every commit and its space must
- * last.
+ * A report expires after one second, so a node that has space again just stops reporting. While any node's disk is
+ * full, a member that has not responded for SILENCE_US also counts as having no space, because the full node is then
+ * needed for every commit and its space must last.
  *
  * To keep leadership from bouncing between two nearly full nodes, a node is not a transfer target for ten minutes after
  * its disk was full. */
@@ -21,10 +21,12 @@
 #include "base/check.h"
 
 #define REPORT_VALID_US (1000ll * 1000)
-/* A node that is restarted returns within this time. */
+/* Time without a frame after which a member counts as having no space. A node that is merely restarted returns within
+ * this time. */
 #define SILENCE_US (10ll * 1000 * 1000)
 #define RECENTLY_FULL_US (600ll * 1000 * 1000)
-/* A failed transfer blocks clients for an election timeout. */
+/* Interval between attempts to transfer leadership because of a full disk. A failed transfer blocks clients for an
+ * election timeout. */
 #define RETRY_US (10ll * 1000 * 1000)
 
 void replica_set_low_on_space(struct replica *replica, bool low)
@@ -62,11 +64,14 @@ static enum space_state get_space_state(const struct replica *replica, uint64_t 
     if (peer.full_us != 0 && replica->now.boot_us - peer.full_us < REPORT_VALID_US)
         return IS_FULL;
     /* Only the leader receives frames from all members, and only since it was elected. */
-    int64_t last_contact_us = peer.last_contact_us > replica->leading_since_us ? peer.last_contact_us : replica->leading_since_us;
-    return replica->state == REPLICA_LEADER && replica->now.boot_us - last_contact_us >= SILENCE_US ? IS_SILENT : HAS_SPACE;
+    int64_t last_contact_us =
+        peer.last_contact_us > replica->leading_since_us ? peer.last_contact_us : replica->leading_since_us;
+    return replica->state == REPLICA_LEADER && replica->now.boot_us - last_contact_us >= SILENCE_US ? IS_SILENT
+                                                                                                    : HAS_SPACE;
 }
 
-/* Returns true if new access must be refused. It runs for every write, so it only counts. */
+/* Returns true if new access must be refused. The function runs for every write, so it only counts nodes and builds no
+ * message. */
 static bool is_refused(const struct replica *replica)
 {
     const struct members *members = consensus_members(replica->core);
@@ -139,7 +144,7 @@ static uint64_t find_successor(const struct replica *replica)
 void replica_space_check(struct replica *replica)
 {
     int64_t now_us = replica->now.boot_us;
-    /* All nodes with a full disk have reported within this time. */
+    /* Wait until this node has led for REPORT_VALID_US, by which time all nodes with a full disk have reported. */
     bool has_reports = replica->state == REPLICA_LEADER && now_us - replica->leading_since_us >= REPORT_VALID_US;
     if (!replica->low_on_space || !has_reports || now_us < replica->space_retry_us || is_refused(replica))
         return;

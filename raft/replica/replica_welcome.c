@@ -3,10 +3,11 @@
  * - Members of the current or the last committed configuration.
  * - Nodes that the operator lists. A joining node has no configuration yet, and after a long absence all members that a
  *   node knew may be gone.
- * - Nodes in a newer configuration that one of the above reports. They have joined while this node was away.
+ * - Nodes in a newer configuration that a member or a listed node reports. These nodes have joined while this node was
+ *   away.
  *
- * Node IDs are never reused. After a node has been removed, no earlier report makes it welcome, and its own reports are
- * ignored. */
+ * Node IDs are never reused. After a node has been removed, it is no longer accepted on the basis of an earlier report,
+ * and its own reports are ignored. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
@@ -19,7 +20,8 @@ static bool contains_node(const struct naming *naming, uint64_t id)
     return false;
 }
 
-/* Returns true if the node's reports are trusted. Any other node could report itself as a member. */
+/* Returns true if the configurations that node `id` reports are trusted, because it is a member or the operator has
+ * listed it. Any other node could falsely report itself as a member. */
 static bool is_known(const struct replica *replica, uint64_t id)
 {
     return consensus_is_member(replica->core, id) || contains_node(&replica->joined, id);
@@ -71,8 +73,8 @@ bool replica_record_reported_members(struct replica *replica, uint64_t by, uint6
     return naming != NULL;
 }
 
-/* Current members are omitted from the list. They do not need it, and it would keep them welcome after their
- * removal. */
+/* Current members are omitted from the operator's list. They are accepted anyway, and the list would keep them accepted
+ * after their removal. */
 void replica_join(struct replica *replica, const struct members *members)
 {
     struct naming *joined = &replica->joined;

@@ -1,17 +1,18 @@
 /* Writes that wait on the node that accepted them. enum write_stage shows their stages.
  *
  * A command that would change nothing stays out of the log, because the space of a nearly full disk is reserved for
- * revocations. Such a command is checked twice. It is first checked against the local store on arrival. If that would
- * refuse it or knows its request key, it is checked again once a quorum read has confirmed that the store is current.
- * The second result is as valid as one from the log. It holds at a moment between the request and the response, and it
- * covers the leader's whole log at that moment, including any earlier attempt of the same command.
+ * revocations. Such a command is checked twice. It is first checked against the local store on arrival. If the store
+ * would refuse the command or already has its request key, the command is checked again once a quorum read has
+ * confirmed that the store is current. The second result is as valid as one from the log. It holds at a moment between
+ * the request and the response, and it covers the leader's whole log at that moment, including any earlier attempt of
+ * the same command.
  *
  * Resending is safe under these rules:
  * - A write with a request key may be in the log twice, because the store executes it only once. That holds only while
  *   the store remembers the key, so no write is retried for longer than LIMIT_MAJORITY_MS.
  * - A write without a key is resent only if every earlier attempt was refused.
  * - If the first of two attempts is refused, the second may still take effect, so the caller gets a result only once
- *   that one is decided, too. */
+ *   the second attempt is also decided. */
 #include "raft/limits.h"
 #include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
@@ -21,12 +22,14 @@
 #include "base/check.h"
 #include "proto/command/levels.h"
 
-/* Large enough for most commands. */
+/* Initial size of a write's buffer, which is large enough for most commands. */
 #define USUAL_COMMAND_BYTES 512u
-/* Base resend timeout. Three round trips are added: to the leader, to a majority, and one for packet loss. */
+/* Base resend timeout. Three round trips are added to it: one to the leader, one from the leader to a majority, and one
+ * for packet loss. */
 #define RESEND_US (200ll * 1000)
 #define RESEND_DOUBLINGS 4u
-/* A node that refuses a write because it is not the leader will not become the leader immediately. */
+/* Delay before a write is resent after a node has refused it because that node is not the leader. An immediate retry
+ * would be refused again. */
 #define REFUSED_RETRY_US (20ll * 1000)
 
 /* --- Lists and lookup --------------------------------------------------------------------------------------------- */
@@ -156,8 +159,9 @@ static bool would_change(struct replica *replica, struct replica_write *write, c
     return store_would_change(replica->store, command, time_us / 1000, &write->outcome);
 }
 
-/* Rechecks a command once the store is current. It uses the leader's own time instead of the read's upper bound. No
- * later command is stamped with an earlier time, so whatever has expired at that time has expired for all of them. */
+/* Rechecks a command once the store is current. The check uses the leader's own cluster time instead of the read's
+ * upper bound of it. No later command is stamped with an earlier time, so whatever has expired at that time has expired
+ * for all later commands. */
 static void on_current(struct replica_read *read, lapse_result result, int64_t time_ms)
 {
     struct replica *replica = read->owner;
@@ -225,7 +229,8 @@ static void begin_write(struct replica *replica, struct replica_write *write, la
     write->has_key = command_has_key(buf_slice(&write->command));
     write->outcome = (struct store_outcome){.revision = store_revision(replica->store)};
     lapse_result admitted = admit_write(replica, write, encoded, &command);
-    /* For a write with a key, would_change checks the level, so that a lagging store cannot cause a final refusal. */
+    /* For a write with a request key, would_change checks the feature level instead, so that a lagging local store
+     * cannot cause a final refusal. */
     if (lapse_is_ok(admitted) && !write->has_key)
         admitted = check_level(replica, write, &write->outcome.error);
     if (!lapse_is_ok(admitted)) {
@@ -325,7 +330,7 @@ void replica_write_sent(struct replica *replica, struct replica_write *write)
     write->attempts++;
     writes->sent_to = replica->leader;
     writes->sent_term = replica->term;
-    /* A leader's own log cannot lose the write while it leads. */
+    /* A write that the leader has appended to its own log cannot be lost during its term, so only followers resend. */
     bool may_be_lost = write->has_key && replica->state != REPLICA_LEADER;
     int64_t timeout_us = (RESEND_US + 3 * replica->round_trip_us) << doublings;
     write->resend_us = may_be_lost ? replica->now.boot_us + timeout_us : INT64_MAX;

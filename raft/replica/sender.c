@@ -26,8 +26,8 @@ static struct sender_peer *find_or_add_peer(struct sender *sender, uint64_t id)
     struct sender_peer *peer = find_peer(sender, id);
     if (peer != NULL)
         return peer;
-    /* There were more followers in this term than a cluster has members, so some were removed. Resetting loses
-     * nothing. */
+    /* The table is full, so some of its followers were removed from the cluster in this term. Resetting it is safe,
+     * because libraft requests the entries again. */
     if (sender->n == LIMIT_PEERS)
         sender_reset(sender, sender->term);
     peer = &sender->peers[sender->n++];

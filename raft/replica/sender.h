@@ -1,8 +1,8 @@
 /* Flow control between libraft and the links. It selects the entries for the next frame to each follower.
  *
- * libraft requests entries for a follower with a *hint*. It counts entries instead of bytes, and while it probes, every
- * hint restarts after the last acknowledged entry. Sending each hint as is would repeatedly put hundreds of megabytes
- * on a link. A hint therefore only moves the goal (`want`):
+ * libraft requests entries for a follower with a *hint*. libraft counts entries instead of bytes, and while it searches
+ * for a follower's matching index, every hint restarts after the last acknowledged entry. Sending each hint as is would
+ * repeatedly put hundreds of megabytes on a link. A hint therefore only moves the goal (`want`):
  *
  *     match            next                want
  *   ----|===============|-------------------|-->     ===  in flight, at most WINDOW_BYTES
@@ -10,7 +10,8 @@
  * The sender follows these rules:
  * - Entries are sent in pieces of at most one megabyte, each of which is a valid AppendEntries.
  * - Entries in flight are resent only if nothing was acknowledged for RESEND_US or the follower rejected them.
- * - Unloaded entries (raft/consensus/tail.h) are not sent until the caller has read them from the disk.
+ * - Entries whose payloads are no longer in memory (raft/consensus/tail.h) are not sent until the caller has read them
+ *   from the disk.
  * - A new commit index is sent immediately in an empty AppendEntries, instead of with the next heartbeat.
  *
  * The functions are pure and receive the time and the acknowledged index as arguments. Only a leader uses them, for one
@@ -24,11 +25,12 @@
 
 struct sender_peer {
     uint64_t id;
-    uint64_t next;        /* First entry that has not been sent, or 0 until the next hint. */
-    uint64_t want;        /* Last entry to send. */
-    uint64_t load;        /* If not 0, the next piece ends here and its first entry is unloaded. */
-    uint64_t sent_commit; /* The highest commit index that was sent to it. */
-    uint64_t match;       /* The acknowledged index at the last progress. */
+    uint64_t next; /* First entry that has not been sent, or 0 until libraft next requests entries for this follower. */
+    uint64_t want; /* Last entry to send. */
+    /* If not 0, the next AppendEntries ends at this index, and its entries must first be read from the disk. */
+    uint64_t load;
+    uint64_t sent_commit; /* The highest commit index that was sent to the follower. */
+    uint64_t match;       /* The index that the follower had acknowledged when it last made progress. */
     int64_t progress_us;
     bool heartbeat; /* A heartbeat after the entry `anchor` is due. */
     uint64_t anchor, anchor_term;
@@ -46,7 +48,7 @@ struct sender_piece {
     uint32_t n;
 };
 
-/* Clears all state after a change of term or members. Only entries from later hints are sent. */
+/* Clears all state after a change of term or members. Only the entries that libraft requests afterwards are sent. */
 void sender_reset(struct sender *sender, uint64_t term);
 /* Records that libraft wants node `to` to have the entries after `index`, up to `upto`. */
 void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t index_term, uint64_t up_to,
@@ -54,14 +56,15 @@ void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t in
 /* Records that node `from` has rejected the entries after `rejected`, so that all later ones must be resent. Call it
  * before passing the rejection to libraft. */
 void sender_rejected(struct sender *sender, uint64_t from, uint64_t rejected, uint64_t match);
-/* Gets the next piece for node `to`, which has acknowledged the index `match`. Call it until it returns false. */
+/* Gets the next AppendEntries for node `to`, which has acknowledged the index `match`. Call it until it returns
+ * false. */
 bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                  int64_t now_us, struct sender_piece *piece);
-/* Returns true if node `to` waits for the unloaded entries `*index` to `*upto`. Call it after sender_next has returned
- * false. */
+/* Returns true if node `to` waits for the entries `*index` to `*upto`, which must be read from the disk. Call it after
+ * sender_next has returned false. */
 bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *up_to);
-/* Gets an empty piece that carries the commit index. Returns false unless it would advance the commit index of node
- * `to`. */
+/* Gets an empty AppendEntries that carries the commit index. Returns false unless it would advance the commit index of
+ * node `to`. */
 bool sender_announce(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                      struct sender_piece *piece);
 

@@ -23,15 +23,15 @@
 #include "base/limits.h"
 #include "raft/log/storage.h"
 
-/* Maximum number of bytes in flight. The receiver ignores chunks beyond it, which bounds its memory. */
+/* Maximum number of bytes in flight. The receiver ignores chunks beyond this window, which bounds its memory. */
 #define TRANSFER_WINDOW_BYTES (8ull * LIMIT_SNAPSHOT_CHUNK)
 
 struct transfer_send {
     uint64_t to; /* The recipient, or 0 if the sender is idle. */
     uint64_t id;
-    struct snapshot_meta meta; /* Known after the first read. */
+    struct snapshot_meta meta; /* The snapshot's metadata, known after the first read. */
     uint64_t size;
-    uint64_t read, acked; /* Byte offsets. */
+    uint64_t read, acked; /* Byte offsets up to which the file was read, and acknowledged by the follower. */
     bool reading, at_end;
     int64_t progress_us, resent_us;
     int64_t quiet_until_us; /* Earliest start of the next transfer. */

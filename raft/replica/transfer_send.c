@@ -37,7 +37,7 @@ void replica_sending_want(void *arg, uint64_t to)
     struct replica *replica = arg;
     struct transfer_send *send = &replica->sending;
     if (send->to != 0 || replica->now.boot_us < send->quiet_until_us)
-        return; /* libraft repeats its request. */
+        return; /* libraft requests the snapshot transfer again later. */
     *send = (struct transfer_send){.to = to,
                                    .id = replica_next_stamp(replica),
                                    .progress_us = replica->now.boot_us,
@@ -83,7 +83,7 @@ void replica_sending_read(struct replica *replica, struct storage_job *job)
         end_transfer(replica);
         return;
     }
-    if (job->offset == send->read) { /* Otherwise the transfer was rewound during the read. */
+    if (job->offset == send->read) { /* The offsets differ if a timeout has rewound the transfer during the read. */
         send->read += job->chunk->len;
         send->at_end = job->last;
         send_chunk(replica, job);

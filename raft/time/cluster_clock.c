@@ -5,20 +5,22 @@
 #include "base/minmax.h"
 
 #define BUCKET_US 1000000
-/* Maximum age of a voter's estimate that a new leader uses. Drift adds an error of at most 1 % of this. */
+/* Maximum age of a voter's estimate of cluster time that a new leader uses. Drift adds an error of at most 1 % of that
+ * age. */
 #define ESTIMATE_AGE_US_MAX 5000000
-/* Maximum uncertainty of an estimate that a new leader adopts. See "Change of leader" in cluster_clock.h. */
+/* Maximum uncertainty of an estimate of cluster time that a new leader adopts. See "Change of leader" in
+ * cluster_clock.h. */
 #define UNCERTAINTY_US_MAX 100000
-/* Between distant nodes, the uncertainty may be half of the round trip plus this margin. Round trips are capped at
- * ROUND_TRIP_US_MAX. */
+/* Between distant nodes, the uncertainty of an adopted estimate of cluster time may be half of the round trip plus this
+ * margin. Round trips are capped at ROUND_TRIP_US_MAX. */
 #define DISTANT_MARGIN_US 20000
 #define ROUND_TRIP_US_MAX 500000
 #define DRIFT_PARTS 100 /* Clocks drift by at most one part in 100. */
-/* Wall clocks that are at most this far behind the applied time are considered correct, because cluster time may have
- * run ahead. */
+/* Wall clocks that are at most this far behind the time of the last applied entry are considered correct, because
+ * cluster time may have run ahead. */
 #define WALL_LAG_US_MAX 10000000
-/* A time up to this value means that no entry has been stamped by a clock. No grant can then be extended, and there is
- * no reference for checking the wall clocks. */
+/* An applied time up to this value means that the log has only the bootstrap entries, whose time comes from no clock.
+ * There is then no grant that a wrong clock could extend, and no reference for checking the wall clocks. */
 #define UNSTAMPED_US 1000000
 
 static const struct clock_bounds no_bounds = {CLOCK_NONE, CLOCK_NONE, CLOCK_NONE};
@@ -56,14 +58,15 @@ static bool has_jumped(const struct cluster_clock *clock, int64_t lower)
     return upper != CLOCK_NONE && lower > upper + UNCERTAINTY_US_MAX;
 }
 
-/* Returns the ceiling that follows from cluster time being at most `time_us` at `boot_us`. The added microseconds
- * cover the rounding of the two calls of drift_most_us, here and in evaluate_ceiling. */
+/* Returns the ceiling (the upper bound of cluster time that allows for drift, as its value at boot time 0) that follows
+ * from cluster time being at most `time_us` at `boot_us`. The added microseconds cover the rounding of the two calls of
+ * drift_most_us, here and in evaluate_ceiling. */
 static int64_t compute_ceiling(int64_t time_us, int64_t boot_us)
 {
     return time_us - drift_most_us(boot_us) + 2;
 }
 
-/* Returns the ceiling's value at `boot_us`, or 0 if there is no ceiling. */
+/* Returns the upper bound of cluster time at `boot_us`, allowing for drift, or 0 if there is none. */
 static int64_t evaluate_ceiling(const struct cluster_clock *clock, int64_t boot_us)
 {
     return clock->ceiling_us == CLOCK_NONE ? 0 : clock->ceiling_us + drift_most_us(boot_us);
@@ -85,8 +88,8 @@ static void observe_leader(struct cluster_clock *clock, const struct clock_sampl
     bool is_unverified = sample->upper_us == 0;
     if (sample->era < clock->era)
         return;
-    /* Discard the old bounds, because cluster time may jump past them when a new era begins or an unverified time is
-     * corrected. */
+    /* Discard the old bounds, because cluster time may jump past them when a leader sets it from the wall clocks (a new
+     * era), or when an unverified time is corrected. */
     if (sample->era > clock->era || is_unverified != clock->is_unverified) {
         clock->era = sample->era;
         clock->is_unverified = is_unverified;
@@ -121,7 +124,7 @@ static int64_t wall_difference(const struct clock_sample *sample, int64_t boot_u
 }
 
 /* Returns the offset of the sender's wall clock, which it read between `echo_us` and now. For a delayed frame the
- * earlier moment is assumed, so that deadlines come early rather than late. */
+ * reading is dated to `echo_us`, so that deadlines come early rather than late. */
 static int64_t wall_offset(const struct clock_sample *sample, int64_t boot_us)
 {
     bool is_delayed = boot_us - sample->echo_us > UNCERTAINTY_US_MAX;
@@ -150,8 +153,8 @@ void cluster_clock_applied(struct cluster_clock *clock, int64_t time_ms, int64_t
         clock->offset = max_i64(clock->offset, clock->floor_us - boot_us);
 }
 
-/* Returns an offset after `passed_us` have elapsed, during which cluster time before `until_us` ran at half speed. The
- * function is monotonic, so a bound remains a bound. */
+/* Returns the offset of cluster time from the boot clock after `passed_us` have elapsed, during which cluster time
+ * before `until_us` ran at half speed. The function is monotonic, so a bound remains a bound. */
 static int64_t slow_offset(int64_t offset, int64_t until_us, int64_t boot_us, int64_t passed_us)
 {
     int64_t before_us = boot_us - passed_us + offset;
@@ -223,7 +226,8 @@ static const struct clock_voice *find_source(const struct cluster_clock *clock, 
     return NULL;
 }
 
-/* Combines the bounds of this node and the voters for the latest era, and returns that era. */
+/* Combines this node's and the voters' bounds of cluster time, and returns their era. Only bounds of the latest era
+ * (the period since cluster time was last set from the wall clocks) are used. */
 static uint64_t common_bounds(const struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                               int64_t *lower, int64_t *upper)
 {
@@ -245,7 +249,7 @@ static uint64_t common_bounds(const struct cluster_clock *clock, const struct cl
 }
 
 /* Returns the estimated offset of cluster time, or CLOCK_NONE if no voter has an estimate. A lower bound alone may be
- * arbitrarily old, so it only raises the floor. */
+ * arbitrarily old, so it only raises the minimum time (`floor_us`). */
 static int64_t running_estimate(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                                 uint64_t *era)
 {

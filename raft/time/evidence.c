@@ -42,7 +42,8 @@ uint64_t evidence_since(const struct evidence *evidence, uint64_t self)
 
 uint64_t evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker)
 {
-    /* The result is the oldest stamp of the most recent majority, which is the (n/2 + 1)-th newest. */
+    /* Of the timestamps that the n voters have echoed, return the (n/2 + 1)-th newest. That is the latest timestamp
+     * that a majority has reached. */
     uint64_t sorted[LIMIT_PEERS];
     for (uint32_t i = 0; i < evidence->n; i++) {
         uint64_t stamp = evidence->voters[i] == self || evidence->voters[i] == asker ? UINT64_MAX : evidence->stamps[i];

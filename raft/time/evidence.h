@@ -5,7 +5,7 @@
  * leader sent s. The evidence thus dates from when the leader *sent* s, regardless of network delays.
  *
  * If a majority, including the leader, has echoed stamps of at least t, no leader of a later term can have been elected
- * before t. One node of that majority would have had to vote for it, and would not have been in T afterwards.
+ * before t. One node of that majority would have had to vote for that leader, and would not have been in T afterwards.
  * Linearizable reads rely on this: a read that begins at t may use the commit index as of t once evidence_since() >= t.
  *
  * All stamps are from one leader and are compared only with each other. The functions are pure. */
@@ -17,13 +17,13 @@
 
 struct evidence {
     uint64_t voters[LIMIT_PEERS];
-    uint64_t stamps[LIMIT_PEERS]; /* The latest stamp that each voter has echoed, or 0. */
+    uint64_t stamps[LIMIT_PEERS]; /* The latest timestamp of the leader that each voter has echoed, or 0. */
     uint32_t n;
 };
 
-/* Sets the voters, including this node if it is one. The stamps of existing voters are kept. */
+/* Sets the voters, including this node if it is one. The echoed timestamps of existing voters are kept. */
 void evidence_set_voters(struct evidence *evidence, const uint64_t *voters, uint32_t n);
-/* Clears all stamps, for a new term. */
+/* Clears all echoed timestamps, for a new term. */
 void evidence_reset(struct evidence *evidence);
 /* Records that `voter` was in the leader's term after the leader had sent `stamp`. Non-voters are ignored. */
 void evidence_add(struct evidence *evidence, uint64_t voter, uint64_t stamp);
@@ -31,7 +31,7 @@ void evidence_add(struct evidence *evidence, uint64_t voter, uint64_t stamp);
  * counts if it is a voter. */
 uint64_t evidence_since(const struct evidence *evidence, uint64_t self);
 /* Like evidence_since, for reads that node `asker` has requested in this term. That node was in the term after the
- * reads began, so it counts like `self`. Returns UINT64_MAX if these two form a majority. */
+ * reads began, so it counts like `self`. Returns UINT64_MAX if `self` and `asker` form a majority. */
 uint64_t evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker);
 
 #endif

@@ -3,12 +3,14 @@
 #include "base/check.h"
 #include "base/limits.h"
 
-/* Target duration of a slice while clients are writing, and otherwise. */
+/* Target time for applying one batch (slice) of expired deadlines: BUSY_SLICE_US while clients are writing, and
+ * otherwise IDLE_SLICE_US. */
 #define BUSY_SLICE_US 1000
 #define IDLE_SLICE_US 3000
 /* Clients count as writing for this long after their last write. */
 #define BUSY_US (100ll * 1000)
-/* Below this size, the fixed cost of an entry outweighs that of its content. */
+/* Minimum number of expired deadlines per batch. Below this number, the fixed cost of a log entry outweighs that of its
+ * content. */
 #define SLICE_MIN 100u
 
 #define ADVANCE_PRESSURE 25u
@@ -42,7 +44,8 @@ void throttle_took_commands(struct throttle *throttle, int64_t now_us)
     throttle->ends_us = now_us + pause_us(throttle->pressure, REVOCATIONS_PRESSURE, COMMANDS_PAUSE_US, INT64_MAX);
 }
 
-/* Returns the next slice size. It changes by at most a factor of two, because one measurement may be noise. */
+/* Returns the number of expired deadlines for the next batch. It changes by at most a factor of two, because one
+ * measurement may be noise. */
 static uint32_t next_slice(uint32_t slice, int64_t took_us, int64_t goal_us)
 {
     int64_t next = took_us > 0 ? slice * goal_us / took_us : INT64_MAX;

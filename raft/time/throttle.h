@@ -2,7 +2,7 @@
  *
  * Expired deadlines are processed in slices of one ADVANCE command each. A concurrent write must wait for the current
  * slice, on the leader and on the followers that acknowledge it. A slice is therefore limited by its duration: about
- * one millisecond while clients are writing, and three otherwise.
+ * one millisecond while clients are writing, and three milliseconds otherwise.
  *
  * The audit database is derived from the log and may fall behind. If its queue overflowed, records would be missing on
  * all nodes at once. Its backpressure therefore slows the leader, beginning with deadlines:
@@ -23,10 +23,10 @@
 #include <stdint.h>
 
 struct throttle {
-    uint32_t slice;      /* Maximum number of deadlines for the next ADVANCE. */
-    uint32_t pressure;   /* In percent. */
+    uint32_t slice;      /* Maximum number of expired deadlines that the next ADVANCE command processes. */
+    uint32_t pressure;   /* Backpressure from the audit database, in percent. */
     int64_t written_us;  /* Time at which client commands were last appended. */
-    int64_t advance_us;  /* Earliest time for the next ADVANCE. */
+    int64_t advance_us;  /* Earliest time for the next ADVANCE, the command that processes expired deadlines. */
     int64_t commands_us; /* Earliest time for the next commands that do not end access. */
     int64_t ends_us;     /* Earliest time for the next commands that end access. */
 };
