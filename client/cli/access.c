@@ -14,10 +14,10 @@
 #include "net/tls/tls.h"
 #include "proto/grant/reasons.h"
 
-/* Polling interval. The watch reports events, but some changes (locks) cause no event in it. */
+/* Interval for polling the grant. The watch reports most changes, but it receives no event for a lock. */
 #define POLL_INTERVAL_MS 2000
 #define REMIND_US (60ll * 1000 * 1000)
-/* This timeout is short, so that the program's signals are handled promptly. */
+/* Timeout of an access check. It is short, so that the program's signals are handled promptly. */
 #define CHECK_TIMEOUT_MS 1000
 #define DURATION_TEXT_SIZE 32
 #define PATH_SIZE 64
@@ -42,9 +42,9 @@ static void format_lock_path(const char *grant_id, char path[PATH_SIZE])
     (void)snprintf(path, PATH_SIZE, "/tmp/lapse-%s", grant_id);
 }
 
-/* Acquires the shared lock. `creates` is set if this command requested the grant. Sets `*lock` to a descriptor, or to 0
- * if no command requested the grant, in which case no command releases it. Returns false if the last command is
- * releasing the grant right now. */
+/* Takes a shared lock on the file that counts the local commands that use a grant. `creates` is set if this command
+ * requested the grant. Sets `*lock` to a descriptor, or to 0 if no command requested the grant, in which case no
+ * command releases it. Returns false if the last command is releasing the grant right now. */
 static bool shared_grant_join(const char *grant_id, bool creates, int *lock)
 {
     char path[PATH_SIZE];
@@ -326,7 +326,8 @@ static lapse_result reuse_grant(struct access *access, struct lapse_error *error
     access->active = decision.allowed && shared_grant_join(decision.grant.id, false, &access->lock);
     if (access->active)
         (void)snprintf(access->grant_id, sizeof access->grant_id, "%s", decision.grant.id);
-    /* Only the proxy can determine the client's source address. */
+    /* The grant may be bound to a source network, which only the proxy can check, because it sees the client's
+     * address. */
     if (strcmp(decision.verdict, "BINDING_MISSING") == 0)
         fprintf(stderr, "lapse: grant %s is not used: it is bound to a network, a fingerprint or another identity\n",
                 decision.grant.id);
@@ -345,7 +346,8 @@ static void print_access(const struct access *access)
     fprintf(stderr, " for %s, until %s, by grant %s\n", time, end, access->grant_id);
 }
 
-/* Parses --action and checks it against the offers, so that approvers get no request for access that does not exist. */
+/* Parses --action and checks it against the access that enforcement points offer, so that approvers get no request for
+ * access that does not exist. */
 static int parse_actions(struct access *access, bool connects)
 {
     access->n_actions = cli_list(access->cli, "action", &access->actions);
@@ -412,7 +414,8 @@ static bool release_grant(const struct access *access)
     return lapse_is_ok(result) || result.code == LAPSE_FAILED_PRECONDITION;
 }
 
-/* Releases the grant unless another command uses it. Without a lock file, the command that requested it releases it.
+/* Releases the grant unless another command uses it. If there is no lock file, the command that requested the grant
+ * releases it.
  * Returns false if the release failed. */
 static bool leave_grant(struct access *access)
 {

@@ -15,10 +15,13 @@ struct access {
     size_t n_actions;
     char subject[LIMIT_PRINCIPAL + 1];  /* The caller's name in the cluster. */
     char identity[LIMIT_PRINCIPAL + 1]; /* The certificate's identity, to which the grant is bound. */
-    char within[LIMIT_RESOURCE + 2];    /* The resource, or a path in its subtree. */
+    /* The path used for access checks: the resource itself, or a path below it if the resource is a subtree. */
+    char within[LIMIT_RESOURCE + 2];
     char grant_id[32];
     bool is_own; /* This command requested the grant. */
-    int lock; /* Lock file shared by the commands that use the grant; the last command releases the grant. 0: none. */
+    /* Descriptor of the lock file that all commands using the grant share, or 0 if there is none. The last command
+     * releases the grant. */
+    int lock;
     bool active;
     struct lapse_watch *watch;
     int64_t until_us; /* Last known expiry of the access, as clock_boot_us. */

@@ -33,11 +33,13 @@ static const struct removal {
 };
 
 enum known {
-    LOCKS,    /* Locks by name, as in their latest events. */
-    LOGOUTS,  /* Ended logins by subject; replaced later by the latest possible expiry of their certificate. */
+    LOCKS, /* The latest event of each lock, by the lock's name. */
+    /* The logins that were ended, by subject. Each value is later replaced by the latest possible expiry of the login's
+     * certificate. */
+    LOGOUTS,
     GRANTS,   /* Grants that have ended. */
     ROLES,    /* The latest roles of each member. */
-    EXPIRIES, /* Owner and expiry of these roles, if they have any. */
+    EXPIRIES, /* The owner and expiry of each member's roles, if the roles have any. */
     LOST_ROLES,
     SHORTENED,
     BULK_REVOCATIONS, /* Bulk revocations that had not completed in the export. */
@@ -50,9 +52,10 @@ enum known {
 struct since {
     const struct lapse_cluster_status *status;
     char caller[LIMIT_PRINCIPAL + 1];
-    bool other_history;   /* The export has a different hash at the backup's revision. */
+    /* The export's hash at the backup's revision differs from the backup's, so the two have different histories. */
+    bool other_history;
     size_t n_rejected;    /* Number of changes that the cluster refused to repeat. */
-    json_t *known[KNOWN]; /* Each is a set of names. */
+    json_t *known[KNOWN]; /* The changes found in the export: one set of names for each kind of change. */
 };
 
 /* --- Reading the export ------------------------------------------------------------------------------------------- */
@@ -76,9 +79,9 @@ static bool ends_grant(const char *type, const json_t *event)
     return strcmp(type, "EVENT_USED") == 0 && audit_number(event, "grant.max_uses") > 0;
 }
 
-/* Records a lock for each disabled account. Only its SCIM client can disable an account, and it does not send the
- * change twice, so the person is locked instead. The lock is dropped if an operator or a login enabled the account
- * later. An update from the SCIM client alone is not sufficient. */
+/* Records a lock for each disabled account. Only a SCIM client can disable an account, and it does not send the change
+ * twice, so the person is locked instead. The lock is dropped if an operator or a login enabled the account later. An
+ * update from the SCIM client alone does not drop it. */
 static void note_leaver(struct since *since, const char *type, const json_t *event)
 {
     const char *person = audit_text(event, "leaver.person");
@@ -110,7 +113,8 @@ static void note_object(struct since *since, const char *type, const json_t *eve
 {
     const char *word = audit_word(event, "type"), *bulk_id = audit_text(event, "bulk_revocation.id");
     bool of_account = strncmp(type, "EVENT_ACCOUNT_", 14) == 0;
-    if (of_account && audit_text(event, "actor")[0] == '\0') /* A login bound the account, and will bind it again. */
+    /* A login has bound this account to its person, and the next login will bind it again. */
+    if (of_account && audit_text(event, "actor")[0] == '\0')
         return;
     for (size_t i = 0; i < ARRAY_LEN(removals); i++) {
         const char *name = audit_text(event, removals[i].name);
@@ -149,7 +153,7 @@ static void on_record(void *arg, const struct lapse_audit_record *record, const 
     if (record->revision <= start->revision)
         return;
     if (lock_is_of_leaver(slice_str(audit_text(event, "lock.name"))))
-        return; /* It follows from the events of the leaver. */
+        return; /* This event needs no handling, because it results from the leaver's other events. */
     if (strcmp(type, "EVENT_LOCKED") == 0) {
         bool is_login = strcmp(audit_text(event, "lock.kind"), "LOCK_LOGIN") == 0;
         json_object_set(since->known[is_login ? LOGOUTS : LOCKS],
@@ -188,8 +192,8 @@ static lapse_result check_export(const struct since *since, const struct audit_v
 
 /* --- Changes that cannot be repeated ------------------------------------------------------------------------------ */
 
-/* Reports a rejected change and continues; for example, the cluster keeps its last operator. An object that does not
- * exist needs no removal. */
+/* Reports a change that the cluster has rejected, such as the removal of the last operator, and continues. Removing an
+ * object that does not exist is not an error. */
 static lapse_result tolerate_rejection(struct since *since, lapse_result result, const struct lapse_error *error)
 {
     if (result.code == LAPSE_FAILED_PRECONDITION) {
@@ -267,8 +271,8 @@ static lapse_result compare_member(struct cli *cli, struct since *since, const s
 }
 
 /* Compares the backup's roles with the export's. Records lost roles, or removes them if `acts` is set. Added roles and
- * changed scopes are left to an operator. So are the caller's own roles, because an operator must remain able to open
- * the cluster. */
+ * changed scopes are left to an operator. The caller's own roles are not removed either, because an operator must
+ * remain able to open the cluster. */
 static lapse_result compare_roles(struct cli *cli, struct since *since, bool acts, struct lapse_error *error)
 {
     const char *member;
@@ -338,8 +342,8 @@ static lapse_result compare_expiries(struct cli *cli, struct since *since, bool 
 
 /* --- Policies ----------------------------------------------------------------------------------------------------- */
 
-/* Leaves a policy to the operator unless the cluster already has it as in its latest event. Policies are not applied
- * automatically, because one version can both deny and allow access. */
+/* Reports a policy for the operator to apply, unless the cluster already has the version in the export's latest event.
+ * Policies are not applied automatically, because one version can both deny and allow access. */
 static lapse_result compare_policy(struct cli *cli, struct since *since, const char *name, const json_t *bytes,
                                    struct lapse_error *error)
 {

@@ -10,7 +10,8 @@
 #include "client/lib/api.h"
 #include "proto/model.h"
 
-/* In addition to its items, a set has a reason and a source. Each policy repeats the source. */
+/* Bytes that a change set needs in addition to its items: a reason and a source. Each policy in the set repeats the
+ * source. */
 #define SET_REST_BYTES (LIMIT_REASON + LIMIT_CHANGE_SOURCE + 16u)
 #define POLICY_REST_BYTES (LIMIT_CHANGE_SOURCE + 8u)
 /* Maximum number of names in one call of lapse_find_leavers(). */
@@ -35,7 +36,8 @@ static lapse_result add_object(void *arg, const void *object, int64_t now_ms, st
     struct buf bytes;
     (void)now_ms;
     buf_init(&bytes, 2 * LIMIT_MESSAGE_OUT);
-    CHECK(lapse_is_ok(codec_encode(reading->schema, object, &bytes))); /* It arrived in one message. */
+    /* Encoding cannot fail, because the object arrived in one message. */
+    CHECK(lapse_is_ok(codec_encode(reading->schema, object, &bytes)));
     if (reading->kind == ITEM_POLICY)
         item = (struct change_item){ITEM_POLICY, slice_str(policy->name), false, policy->version,
                                     .policy = buf_slice(&bytes)};
@@ -79,7 +81,7 @@ static lapse_result add_role_expiry(void *arg, const void *object, int64_t now_m
     const struct lapse_role_expiry *expiry = object;
     const struct folder_entry *found = folder_find(cluster, ITEM_ROLES, slice_str(expiry->member));
     (void)now_ms, (void)error;
-    /* The roles have just been bound. */
+    /* The member's roles were assigned after the list of roles was read. */
     if (found == NULL || (member_roles_bits(&found->item.roles) & ADMIN_ROLE_MASK) == 0)
         return lapse_ok();
     struct folder_entry *entry = &cluster->entries[found - cluster->entries];
@@ -100,7 +102,8 @@ lapse_result changes_read_cluster(struct cli *cli, struct changes *changes, stru
     for (enum item_kind kind = ITEM_ISSUER; kind <= ITEM_ELIGIBILITY && lapse_is_ok(result); kind++)
         result = cli_list_each(cli, lists[kind], &args, add_object, &(struct reading){changes, kind, lists[kind]->item},
                                error);
-    if (lapse_is_ok(result)) /* Read the status after the lists, which have made the node catch up. */
+    /* Read the status after the lists, because reading the lists has made the node catch up with the leader. */
+    if (lapse_is_ok(result))
         result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
     if (!lapse_is_ok(result))
         return result;
@@ -147,7 +150,7 @@ static void compare_entry(struct changes *changes, const struct folder_entry *wa
     if (was != NULL) {
         item.version = was->item.version;
         item.expected_roles = was->item.roles;
-        /* Sending an expiry certifies the roles, so an unchanged expiry is omitted. */
+        /* Sending an expiry counts as a recertification of the roles, so an unchanged expiry is omitted. */
         if (item.roles.expires_ms == item.expected_roles.expires_ms)
             item.roles.expires_ms = 0;
         if (slice_equal(item.roles.owner, item.expected_roles.owner))
@@ -225,8 +228,8 @@ static void note_end(void *arg, const struct lapse_audit_record *record)
     codec_release(&schema_event, &event);
 }
 
-/* Skips entries that expired or were not certified. Otherwise the next run of a pipeline would undo each campaign. Only
- * the audit log records what has ended. */
+/* Skips file entries that have expired or were not recertified. Otherwise the next `lapse apply` would restore the
+ * access that a campaign has removed. Only the audit log records which entries have ended. */
 static lapse_result leave_out_uncertified(struct cli *cli, struct changes *changes, struct lapse_error *error)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_ROLES_CHANGED, LAPSE_EVENT_ELIGIBILITY_ENDED};

@@ -12,7 +12,9 @@
 #define CHANGES_ID_SIZE 17
 
 struct change {
-    const struct folder_entry *was, *wanted; /* `was` is NULL for a new entry, `wanted` for a removal. */
+    /* The entry in the cluster and the entry in the files. `was` is NULL for a new entry, and `wanted` is NULL for a
+     * removal. */
+    const struct folder_entry *was, *wanted;
     struct change_item item;
     const char *left_out; /* Reason why the change is not sent; NULL if it is sent. */
 };

@@ -28,7 +28,7 @@ void checkup_report(struct checkup *checkup, enum checkup_result result, const c
     va_end(args);
     checkup->counts[result]++;
     if (cli_output(checkup->cli) == CLI_JSON) {
-        /* A server's message may not be valid UTF-8. Such a member is omitted. */
+        /* A server's message may not be valid UTF-8. In that case its JSON member is omitted. */
         output_json_line(out, json_pack("{s:s, s:o*, s:s, s:o*, s:s*}", "check", checkup->check, "target",
                                         json_string(checkup->target), "result", names[result], "found",
                                         json_string(text), "remedy", remedy));

@@ -21,17 +21,20 @@ enum checkup_result {
 /* An endpoint that has responded. */
 struct checkup_node {
     char *endpoint;
-    struct lapse_client *client; /* Connects to this node only. */
+    struct lapse_client *client; /* A client that connects to this node only. */
     struct lapse_cluster_status status;
-    bool serves;            /* The node has served a read that a quorum confirmed. */
-    int64_t clock_ahead_ms; /* Lower bound of its clock's offset from this machine's; negative if behind. */
+    bool serves; /* The node has served a read that a quorum confirmed. */
+    /* The smallest offset of the node's clock from this machine's that fits the measurement; negative if the node is
+     * behind. */
+    int64_t clock_ahead_ms;
 };
 
 struct checkup {
     struct cli *cli;
     struct checkup_node nodes[LINK_ENDPOINTS_MAX];
     size_t n_nodes;
-    /* The first node that serves, otherwise the first node; NULL if no node has responded. */
+    /* The first node that served a quorum read, or else the first node that responded; NULL if no node has
+     * responded. */
     const struct checkup_node *best;
     size_t counts[CHECKUP_RESULTS];
     const char *check; /* Name of the current check. */

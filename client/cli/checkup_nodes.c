@@ -11,9 +11,9 @@
 #include "client/lib/text/value.h"
 
 #define DAY_MS (24 * 3600 * 1000LL)
-/* The same threshold as the alert LapseCertificateExpiring. */
+/* A certificate that expires within this time causes a warning, like the alert LapseCertificateExpiring. */
 #define CERTIFICATE_WARNING_MS (30 * DAY_MS)
-/* A certificate with less time left may expire over a weekend. */
+/* A certificate that expires within this time fails the check, because it could expire over a weekend. */
 #define CERTIFICATE_FAILED_MS (3 * DAY_MS)
 
 static const struct checkup_node *node_with_id(const struct checkup *checkup, uint64_t id)
@@ -129,8 +129,8 @@ static void check_voters(struct checkup *checkup)
                        "the cluster was restored, and serves only operators");
 }
 
-/* Checks the peer links that a node reports, because peer ports admit only nodes. A connection attempt from this
- * machine distinguishes a closed port from a firewall. */
+/* Checks the peer links that a node reports. This command cannot test them itself, because peer ports admit only nodes.
+ * A connection attempt from this machine distinguishes a closed port from a firewall. */
 static void check_peers(struct checkup *checkup, const struct checkup_node *node)
 {
     size_t connected = 0;
@@ -245,7 +245,7 @@ static void check_health(struct checkup *checkup, const struct checkup_node *nod
                            "%s", node->status.warnings[i]);
 }
 
-/* Returns false only if the addresses of all members are known, and this is none of them. */
+/* Returns false only if the addresses of all members are known, and the given address is not among them. */
 static bool may_be_member(const struct membership *membership, const char *endpoint)
 {
     for (const struct membership_node *node = membership->nodes; node < membership->nodes + membership->n_nodes; node++)
@@ -254,7 +254,7 @@ static bool may_be_member(const struct membership *membership, const char *endpo
     return membership->n_nodes == 0;
 }
 
-/* Tries the seeds, and then the members that were not found at a seed. */
+/* Tries the configured endpoints, and then the members that were not found at any of them. */
 static void try_endpoints(struct checkup *checkup)
 {
     struct cli *cli = checkup->cli;

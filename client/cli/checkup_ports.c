@@ -19,7 +19,7 @@
 #include "net/http_client.h"
 
 #define URL_SIZE 400
-/* The same threshold as the alert LapseBackupOld. */
+/* A backup older than this is reported, as by the alert LapseBackupOld. */
 #define BACKUP_OLD_MS (25 * 3600 * 1000LL)
 /* A node's metrics page is about 30 KiB. */
 #define METRICS_BYTES_MAX (4u << 20)
@@ -158,7 +158,7 @@ static bool on_chunk(void *arg, const struct lapse_backup_chunk *chunk)
     struct trial_backup *backup = arg;
     int fd = fileno(backup->file);
     backup->whole = *chunk;
-    errno = ENOSPC; /* For a short write. */
+    errno = ENOSPC; /* A short write does not set errno, so assume a full disk. */
     if ((chunk->offset == 0 && ftruncate(fd, 0) != 0) ||
         (chunk->data.len > 0 &&
          pwrite(fd, chunk->data.data, chunk->data.len, (off_t)chunk->offset) != (ssize_t)chunk->data.len))
@@ -196,7 +196,7 @@ static int restore_backup(const struct trial_backup *backup)
     return status;
 }
 
-/* Takes a test backup. It is not confirmed to the nodes, because it is not kept. */
+/* Takes a test backup. The nodes are not notified of a completed backup, because the file is not kept. */
 static void download_backup(struct checkup *checkup)
 {
     struct trial_backup backup = {.file = tmpfile()};
@@ -236,7 +236,8 @@ void checkup_backup(struct checkup *checkup)
     char when[96];
     checkup_set_target(checkup, "backup", "%s", "");
     download_backup(checkup);
-    for (size_t i = 0; i < checkup->n_nodes; i++) /* Each backup is confirmed to only one node. */
+    /* Each completed backup is reported to only one node, so use the newest time of any node. */
+    for (size_t i = 0; i < checkup->n_nodes; i++)
         last_ms = max_i64(last_ms, checkup->nodes[i].status.last_backup_ms);
     value_format_time(last_ms, now_ms, when, sizeof when);
     if (last_ms == 0)

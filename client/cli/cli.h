@@ -29,7 +29,7 @@ enum cli_exit {
     CLI_NO_MATCH = 6,    /* The command matches no subject or object; see known_name.h. */
     CLI_NOT_ENDED = 7,   /* New access is denied, but sessions may still be open at some enforcement points. */
     CLI_DIFFERS = 8,     /* `lapse diff --exit-code` found differences. */
-    CLI_INCOMPLETE = 9,  /* A part of the command was not carried out; standard error says which. */
+    CLI_INCOMPLETE = 9,  /* A part of the command was not carried out; standard error names that part. */
     CLI_USAGE = 64
 };
 
@@ -47,10 +47,10 @@ struct cli_example {
 struct cli;
 struct cli_command {
     const char *name;     /* For example "cluster roles set". */
-    const char *operands; /* As shown in help; "" if there are none. */
+    const char *operands; /* The operands as shown in help; "" if there are none. */
     int operands_min, operands_max;
     const char *summary;
-    const char *details; /* Paragraphs separated by an empty line; may be NULL. */
+    const char *details; /* The long help text, with an empty line between paragraphs; may be NULL. */
     const struct cli_flag *flags;
     const struct cli_example *examples;
     int (*run)(struct cli *cli); /* NULL if the command has its own executable (executable.h). */
@@ -60,17 +60,17 @@ struct cli_command {
     bool program;                /* The arguments after "--" belong to another program; see cli->program. */
 };
 
-extern const struct cli_command *const cli_commands[]; /* NULL-terminated. */
+extern const struct cli_command *const cli_commands[]; /* All commands, terminated by NULL. */
 /* A section of `lapse help`: the commands from `first` up to the first command of the next section. */
 extern const struct cli_section {
     const char *title;
     const struct cli_command *first;
-} cli_sections[]; /* Terminated by a NULL title. */
+} cli_sections[]; /* The array is terminated by a NULL title. */
 extern const struct cli_flag cli_global_flags[];
 extern const struct cli_exit_description {
     int code;
     const char *text;
-} cli_exit_descriptions[]; /* Terminated by a NULL text. */
+} cli_exit_descriptions[]; /* The array is terminated by a NULL text. */
 
 enum cli_output { CLI_TABLE, CLI_JSON, CLI_ID };
 
@@ -89,10 +89,11 @@ struct cli {
     const char *profile;      /* The profile whose settings are in `flags`, or NULL. */
     bool logged_in;           /* The profile's certificate is from `lapse login`. */
     bool has_fixed_endpoints; /* --endpoints is on the command line, so only these nodes are used. */
-    char membership_file[CLI_CACHE_PATH_SIZE + 32]; /* Empty if the membership is not stored. */
-    bool in_part;                                   /* Flags or environment variables override part of the profile. */
-    struct lapse_client *client;                    /* Set for remote commands. */
-    struct login_renewer *renewer;                  /* Renews the login; NULL if not logged in or not connected. */
+    /* Path of the file that stores the cluster's membership; empty if it is not stored. */
+    char membership_file[CLI_CACHE_PATH_SIZE + 32];
+    bool in_part;                  /* Flags or environment variables override part of the profile. */
+    struct lapse_client *client;   /* The connection to the cluster; set only for commands that use the cluster. */
+    struct login_renewer *renewer; /* Renews the login; NULL if not logged in or not connected. */
     uint32_t timeout_ms;
     char page_token[1024]; /* Token of the next page of the list being read; see lists.h. */
 };
@@ -111,10 +112,12 @@ bool cli_name_begins(const char *name, const char *const *words, int n);
 
 /* Returns whether this run needs the cluster. */
 bool cli_is_remote(const struct cli *cli);
-bool cli_given(const struct cli *cli, const char *flag); /* On the command line or in the environment. */
+/* Returns whether the flag was set on the command line or in the environment. */
+bool cli_given(const struct cli *cli, const char *flag);
 /* Returns the flag's value or its default, or NULL if it has neither. */
 const char *cli_text(const struct cli *cli, const char *flag);
-int64_t cli_number(const struct cli *cli, const char *flag); /* For numbers, durations and times; 0 if not given. */
+/* Returns the value of a flag that is a number, a duration or a time, or 0 if the flag was not given. */
+int64_t cli_number(const struct cli *cli, const char *flag);
 /* Splits the values of a list flag at commas, and returns their number. Free them with cli_list_free. */
 size_t cli_list(const struct cli *cli, const char *flag, char ***values);
 void cli_list_free(char **values, size_t n);
@@ -128,7 +131,8 @@ int cli_connect(struct cli *cli);
 bool cli_cache_directory(char directory[CLI_CACHE_PATH_SIZE]);
 /* Returns the file that stores the membership of this command's cluster, or NULL. `cli` owns the string. */
 const char *cli_membership_file(struct cli *cli);
-/* Reads the membership that the command's calls have stored. It has no nodes if --endpoints was given, or if none is stored. */
+/* Reads the cluster's membership, which the command's calls have stored. The result has no nodes if --endpoints was
+ * given, or if no membership is stored. */
 struct membership;
 void cli_load_membership(struct cli *cli, struct membership *membership);
 /* Returns whether `endpoint` is one of the configured endpoints. */
@@ -175,7 +179,7 @@ int cli_flush(FILE *out, int code);
 /* Parses an operand (0 is the first) as a node ID. Prints a usage error and returns false if it is invalid. */
 bool cli_node_id(const struct cli *cli, int operand, uint64_t *id);
 
-/* Synchronized clocks differ by less than this. */
+/* Clocks that differ by at least this much are reported as not synchronized. */
 #define CLI_CLOCK_DIFFERS_MS 2000
 
 #endif

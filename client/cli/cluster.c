@@ -63,7 +63,8 @@ bool cli_cache_directory(char directory[CLI_CACHE_PATH_SIZE])
     return true;
 }
 
-/* Each combination of seeds and CA file has its own membership, so that a command never reaches another cluster. */
+/* Each combination of configured endpoints and CA file has its own membership file, so that a command never reaches
+ * another cluster. */
 const char *cli_membership_file(struct cli *cli)
 {
     char directory[CLI_CACHE_PATH_SIZE], name[17];

@@ -11,7 +11,7 @@
 /* clang-format off */
 #define END {.name = NULL}
 #define NO_EXAMPLES {.what = NULL}
-/* In place of the function of a command that runs in its own executable (executable.h). */
+/* Used as the `run` function of a command that has its own executable (executable.h). */
 #define OWN_EXECUTABLE NULL
 
 #define GRANT_ID "GRANT-ID"

@@ -48,7 +48,7 @@ static void print_next_words(FILE *out, const char *prefix)
     }
 }
 
-/* Returns whether the flag's values come from the cluster's offers. */
+/* Returns whether the flag's values are completed from the resources and actions that the cluster offers. */
 static bool is_offered(const struct cli_flag *flag)
 {
     return strcmp(flag->name, "resource") == 0 || strcmp(flag->name, "action") == 0;

@@ -14,7 +14,8 @@
 #include "client/audit/records/record_source.h"
 #include "client/audit/reports/calls.h"
 
-/* Maximum delay between a barrier and a gateway's reports of tool calls. A gateway confirms the revocation first. */
+/* Maximum time between the completion of a barrier and an MCP gateway's reports of interrupted tool calls. A gateway
+ * confirms the revocation before it sends these reports. */
 #define REPORT_DELAY_MS 5000
 #define POLL_INTERVAL_US 50000
 
@@ -65,7 +66,7 @@ struct reading {
     struct cli *cli;
     const struct lapse_barrier *barrier;
     json_t *calls;
-    json_t *revoked; /* Its keys are the IDs of the grants that the barrier has revoked. */
+    json_t *revoked; /* A JSON object whose keys are the IDs of the grants that the barrier covers. */
 };
 
 static lapse_result note_revoked(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -93,7 +94,7 @@ static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, stru
         return lapse_ok();
     static const enum lapse_event_type types[] = {LAPSE_EVENT_SESSION_ENDED};
     char token[sizeof cli->page_token] = "";
-    /* A gateway times out a tool call long before `to_ms`. */
+    /* The query can stop at `to_ms`, because an MCP gateway times out a tool call long before then. */
     const struct lapse_audit_query_args args = {
         .filter = {.grant_id = grant == NULL ? NULL : grant->id,
                    .types = types,
@@ -111,7 +112,7 @@ static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, stru
             json_t *event =
                 audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, error);
             json_t *session = audit_member(event, "session");
-            /* A gateway that has missed the event reports no barrier. */
+            /* An MCP gateway that has missed the revocation event reports its tool calls without a barrier ID. */
             if ((uint64_t)audit_number(session, "barrier") == barrier->id ||
                 (json_object_get(reading->revoked, audit_text(session, "grant_id")) != NULL &&
                  *tool_call_outcome(session) != '\0' && audit_number(session, "ended_ms") >= barrier->time_ms)) {

@@ -27,11 +27,12 @@ static void add_subjects(struct output_table *table, const struct lapse_exposure
             n++;
         }
     }
-    /* The summaries in a barrier have no grants. */
+    /* The exposure summaries in a barrier do not list grants. */
     output_table_words(table, subjects, n, exposure->widened ? "any" : "see `lapse exposures`");
 }
 
-/* Returns the action that lets the point produce evidence, or NULL if only an attestation resolves the exposure. */
+/* Returns the operator action that lets the enforcement point verify the termination, or NULL if only an attestation
+ * resolves the exposure. */
 static const char *find_remedy(const struct lapse_exposure *exposure)
 {
     if (exposure->kind == LAPSE_EXPOSURE_RESTORE || exposure->kind == LAPSE_EXPOSURE_MERGED ||

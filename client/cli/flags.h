@@ -20,8 +20,8 @@ void cli_filter_parse(const struct cli *cli, struct cli_filter *out);
 /* ---- --from and --to: a period */
 
 struct cli_period {
-    int64_t from_ms; /* 0: from the first record. */
-    int64_t to_ms;   /* Exclusive; INT64_MAX: up to the last record. */
+    int64_t from_ms; /* Start of the period; 0 means from the first record. */
+    int64_t to_ms;   /* End of the period (exclusive); INT64_MAX means up to the last record. */
 };
 
 /* Parses --from and --to. Relative times ("-7d") are based on cluster time. An export has no clock, so it requires
@@ -34,7 +34,8 @@ int cli_period_parse(struct cli *cli, struct cli_period *period);
 lapse_result record_flags_parse(const struct cli *cli, struct audit_source *source,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 void record_flags_free(struct audit_source *source);
-/* Returns whether any of the three flags is given. The command then reads all records instead of querying a node. */
+/* Returns whether any flag that record_flags_parse reads is given. The command then reads all records instead of
+ * querying a node. */
 bool record_flags_given(const struct cli *cli);
 
 /* --- UNTIL_FLAG: the wait level ----------------------------------------------------------------------------------- */

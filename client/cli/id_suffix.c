@@ -12,7 +12,7 @@
 
 #define ID_LEN (GRANT_ID_TEXT_SIZE - 1)
 #define ID_CHARACTERS "0123456789ABCDEFGHJKMNPQRSTVWXYZabcdefghjkmnpqrstvwxyz"
-/* No command accepts more ids. */
+/* Maximum number of IDs that any command accepts. */
 #define COMMAND_IDS_MAX 4
 
 void id_search_add(struct id_search *search, const char *id)

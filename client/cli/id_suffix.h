@@ -11,7 +11,7 @@
 #define ID_SUFFIX_MIN 8
 #define ID_CANDIDATES_MAX 4
 
-/* Initialize only `suffix`. */
+/* A search for the IDs that end with a suffix. Set `suffix`, and initialize the other members with zeros. */
 struct id_search {
     const char *suffix;
     char candidates[ID_CANDIDATES_MAX][GRANT_ID_TEXT_SIZE];

@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "client/rpc.h"
 
-/* This timeout is longer than a node's default timeout for a provider. */
+/* Timeout for testing an issuer at one node. It is longer than the node's default timeout for the identity provider. */
 #define TRY_MS 12000
 
 /* Returns false if logins through this issuer would fail at the node. An unreachable node is reported, but is not a

@@ -74,7 +74,7 @@ int known_name_check(struct cli *cli, enum lapse_lock_kind kind, const char *nam
     struct lapse_error error;
     snprintf(canonical, CLI_TARGET_SIZE, "%s", name);
     if (!lapse_is_ok(lapse_find(cli->client, &args, cli->timeout_ms, &found, &error))) {
-        /* If the caller may not search, the command fails too, and reports that error itself. */
+        /* If the caller may not search for names, the command itself will fail too, and will report the error. */
         return error.code == LAPSE_PERMISSION_DENIED ? CLI_OK : cli_fail(&error);
     }
     snprintf(canonical, CLI_TARGET_SIZE, "%s", found.name);

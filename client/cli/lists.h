@@ -31,8 +31,9 @@ struct cli_table {
     int n_columns;
     const char *const *titles;
     void (*add_row)(struct output_table *table, const void *item, int64_t now_ms);
-    const char *none;                  /* Printed if there are no rows. */
-    const struct lapse_filter *filter; /* If there are no rows, its unknown names are reported; may be NULL. */
+    const char *none; /* The message that is printed if there are no rows. */
+    /* The list's filter, or NULL. If there are no rows, unknown names in the filter are reported. */
+    const struct lapse_filter *filter;
     bool (*shows)(const void *arg, const void *item); /* Selects the items to show; NULL: all items. */
     const void *arg;
     size_t limit; /* Maximum number of items; 0: no limit. */

@@ -50,7 +50,8 @@ static bool is_plain(const char *name)
 
 struct listing {
     struct output_table *table;
-    char command[2 * CELL_SIZE]; /* The command that opens the first connectable offer, or "". */
+    /* The command that connects to the first listed resource that `lapse connect` can open, or "". */
+    char command[2 * CELL_SIZE];
 };
 
 static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -147,8 +148,8 @@ int offers_print(struct cli *cli)
 
 /* ---- Before a request */
 
-/* Looks up an offer, and returns an exit code. If the node rejects the lookup, `found` is empty, and the request itself
- * reports what is wrong with its caller or its parameters. */
+/* Looks up whether an enforcement point offers the access, and returns an exit code. If the node rejects the lookup,
+ * `found` is empty, and the later request reports what is wrong with its caller or its parameters. */
 static int find_offer(struct cli *cli, const struct lapse_find_offer_args *offer_query, struct lapse_offer_found *found)
 {
     struct lapse_error error;
@@ -185,7 +186,7 @@ int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_
     char list[LIMIT_CATALOG_ACTIONS * (LIMIT_ACTION + 4)];
     int code = find_offer(cli, &(struct lapse_find_offer_args){.resource = resource, .connectable = true}, &found);
     if (code == CLI_OK && found.n_actions == 0) {
-        if (found.message[0] == '\0') /* Otherwise that message has already been printed. */
+        if (found.message[0] == '\0') /* If `found.message` is not empty, it has already been printed. */
             fprintf(stderr, "lapse: %s is not in the list of databases that you may open\n", resource);
         fputs("Nothing was requested. `lapse connect` lists the databases that you may open. For any other resource, "
               "specify --action.\n",

@@ -5,7 +5,7 @@
 
 #include "client/cli/cli.h"
 
-/* Prints all offers in the --output format. Returns an exit code. */
+/* Prints all access that the caller can request, in the --output format. Returns an exit code. */
 int offers_print(struct cli *cli);
 
 /* Checks a request before it is sent. Prints any error and returns an exit code, which is CLI_NOT_FOUND if no

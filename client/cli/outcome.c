@@ -15,7 +15,7 @@
 #include "client/lib/api.h"
 
 #define POLL_INTERVAL_MS 50
-/* Time for a restarted enforcement point to scan for the work of its predecessor. */
+/* How long to wait for a restarted enforcement point to scan for the sessions that its previous process has left. */
 #define RESTART_SCAN_MS 2000
 
 int outcome_exit_code(const struct lapse_barrier *barrier, int pending)
@@ -160,7 +160,8 @@ static void follow_exposures(void *arg, const struct lapse_audit_record *record)
     json_decref(event);
 }
 
-/* Only operators and auditors can read these events. For other callers, the barrier's first outcome is the only hint. */
+/* Prints the attestations that resolved the barrier's exposures. Only operators and auditors can read those events.
+ * Other callers can infer an attestation only from the outcome that the barrier had at first. */
 static void print_attestations(struct cli *cli, const struct lapse_barrier_view *view, FILE *out)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_BARRIER_COMPLETED, LAPSE_EVENT_EXPOSURE_OPENED,
@@ -218,7 +219,8 @@ int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request
     return CLI_OK;
 }
 
-/* Later calls have replaced the request ID that the output and the error show. */
+/* Restores the request ID of the command's main call for the output and the error, because later calls have replaced
+ * it. */
 static void restore_last_call(const struct outcome *outcome)
 {
     cli_note_call(outcome->cli,
@@ -256,7 +258,7 @@ void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier)
 bool outcome_is_check_only(const struct outcome *outcome)
 {
     const struct lapse_barrier *barrier = &outcome->view.barrier;
-    /* A point that has sessions is counted as `received` only if it has an exposure. */
+    /* An enforcement point that terminates sessions has the receipt RECEIVED only if it also has an exposure. */
     return barrier->points > 0 && barrier->received == barrier->points && barrier->exposures == 0;
 }
 
@@ -269,7 +271,8 @@ int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier)
     lapse_barrier_view_free(&outcome->view);
     if (code == CLI_OK)
         return code;
-    /* The call's error names the points, but describes the first outcome. */
+    /* The call's error names the enforcement points, but it describes the outcome at the time of the call, which may
+     * have changed. */
     if (outcome->failure.code == LAPSE_OK || barrier->outcome != barrier->first_outcome)
         (void)lapse_fail(&outcome->failure, code == CLI_UNAVAILABLE ? LAPSE_DEADLINE_EXCEEDED : LAPSE_ABORTED,
                          "%s: the change is committed, but existing sessions may be open: see `lapse barrier %" PRIu64

@@ -16,7 +16,8 @@ struct outcome {
     const char *grant_id; /* Identifies the barrier for a caller who may not query it by ID; may be NULL. */
     char request_id[LIMIT_REQUEST_ID + 1];
     int64_t deadline_ms;
-    bool is_required;               /* False with --until committed or received. */
+    /* The command succeeds only if access has verifiably ended. It is false with --until committed or received. */
+    bool is_required;
     bool waits;                     /* --wait was given. */
     struct lapse_error failure;     /* The call's error; LAPSE_OK if it succeeded. */
     struct lapse_barrier_view view; /* The last response of GetBarrier; zeroed if there is none. */
@@ -46,9 +47,10 @@ void outcome_poll(struct cli *cli, struct lapse_barrier_view *view);
 void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *view);
 /* Prints the error for a call that returned an unsuccessful outcome without a barrier. Returns the exit code. */
 int outcome_fail(struct cli *cli, enum lapse_outcome outcome, const char *detail);
-/* Returns 0, 5 for FAILED, 7 for NOT_ENDED, or `pending`. */
+/* Returns the exit code for the barrier's outcome: 0 for success, 5 for FAILED, 7 for NOT_ENDED, and otherwise
+ * `pending`. */
 int outcome_exit_code(const struct lapse_barrier *barrier, int pending);
-/* Returns the more severe of two such exit codes. */
+/* Returns the more severe of two results of outcome_exit_code. */
 int outcome_worst(int code, int other);
 
 #endif

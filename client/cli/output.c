@@ -304,7 +304,8 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     print_usage(out, grant, now_ms);
     output_line_time(out, "deadline", grant->deadline_ms, now_ms);
     output_line_time(out, "ended", grant->ended_ms, now_ms);
-    if (grant->end_recorded_ms - grant->ended_ms >= 1000) /* The cluster was down. */
+    /* The end of a grant is recorded late if the cluster was down at its deadline. */
+    if (grant->end_recorded_ms - grant->ended_ms >= 1000)
         output_line_time(out, "end recorded", grant->end_recorded_ms, now_ms);
     output_line(out, "ended by", grant->ended_by);
     output_line(out, "reason", grant->reason);

@@ -54,7 +54,7 @@ lapse_result policy_fetch(struct cli *cli, const char *name, struct policy **pol
 
 struct wanted_version {
     const char *name;
-    struct policy *policy; /* NULL if not found. */
+    struct policy *policy; /* The policy that was found, or NULL. */
 };
 
 static void collect_version(void *arg, const struct lapse_audit_record *record)
@@ -162,7 +162,7 @@ static bool has_role(const struct lapse_role_list *roles, struct slice name)
     return false;
 }
 
-/* Returns whether the group exists. A group needs no role binding; it exists once a member has logged in. */
+/* Returns whether the group exists. A group needs no role; it exists once one of its members has logged in. */
 static bool is_known_group(struct cli *cli, const char *name)
 {
     struct lapse_found found;

@@ -15,8 +15,8 @@
 
 #define LOSSES_SHOWN 50u
 #define POLL_INTERVAL_MS 50
-/* Only the cluster can evaluate a grant that depends on a group. It gets this long to revoke such grants or to open a
- * hold. */
+/* How long to wait for the cluster to revoke the grants that depend on a group, or to pause that revocation for an
+ * operator's confirmation. This command cannot evaluate such grants itself. */
 #define GROUP_EVALUATION_MS 1000
 
 /* --- Requests that are no longer allowed -------------------------------------------------------------------------- */
@@ -50,7 +50,8 @@ static void apply_change(struct policy_set *set, const struct policy_change *cha
         set->policies[set->n++] = change->policy;
 }
 
-/* Sorts the set. An empty set gets a policy that stands for the built-in rule, so it must have capacity for one. */
+/* Sorts the policies. If there are none, it adds a policy that represents the built-in rule, so the set must have
+ * capacity for one. */
 static lapse_result finish_set(struct policy_set *set, struct lapse_error *error)
 {
     static struct slice all = {(const uint8_t *)"*", 1};
@@ -119,12 +120,16 @@ void policy_change_print_losses(const struct cli *cli, FILE *out, const json_t *
 
 /* The state of the grants under one policy. */
 struct progress {
-    struct policy *policy; /* As the cluster stores it. */
+    struct policy *policy; /* The policy as the cluster stores it. */
     bool is_changed;
-    json_t *holds;                  /* The names of the open holds, as keys. */
-    json_t *revoked;                /* The IDs of the grants that the cluster has revoked in the background. */
-    char hold[LIMIT_HOLD_NAME + 1]; /* A hold that delays a revocation; empty if there is none. */
-    uint64_t n_waiting;             /* Number of disallowed grants that are neither revoked nor in a hold. */
+    /* A JSON object whose keys are the names of the open holds (mass revocations that await an operator's
+     * confirmation). */
+    json_t *holds;
+    json_t *revoked; /* The IDs of the grants that the cluster has revoked in the background. */
+    /* Name of a mass revocation that awaits an operator's confirmation; empty if there is none. */
+    char hold[LIMIT_HOLD_NAME + 1];
+    /* Number of disallowed grants that are neither revoked nor waiting for an operator's confirmation. */
+    uint64_t n_waiting;
     bool has_group_grants;
 };
 
@@ -136,7 +141,8 @@ static lapse_result collect_hold(void *holds, const void *item, int64_t now_ms, 
     return lapse_ok();
 }
 
-/* Returns true if the hold for this cause is open, and records its name. */
+/* Returns true if a mass revocation with this cause awaits an operator's confirmation, and records the name of that
+ * hold. */
 static bool find_hold(struct progress *progress, const char *kind, struct slice name)
 {
     char hold[LIMIT_HOLD_NAME + 1];

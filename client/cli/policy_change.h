@@ -20,12 +20,12 @@ lapse_result policy_change_find_losses(struct cli *cli, const struct policy_chan
 /* Like policy_change_find_losses, for applying the policies in these files. */
 lapse_result policy_files_find_losses(struct cli *cli, const struct policy_files *files, json_t **losses,
                                       struct lapse_error *error) LAPSE_MUST_USE;
-/* Prints the losses, if there are any and the output is a table. `losses` may be NULL. */
+/* Prints the requests that are no longer allowed, if there are any and the output is a table. `losses` may be NULL. */
 void policy_change_print_losses(const struct cli *cli, FILE *out, const json_t *losses);
 
-/* Waits until the cluster has revoked the grants that `policy` disallows, if it has `on_change: end`. If the policy
- * was already applied before, so that `is_changed` is false, only a hold is reported. Prints any error, and
- * returns CLI_INCOMPLETE if grants remain active, or else the exit code of their revocations. */
+/* Waits until the cluster has revoked the grants that `policy` disallows, if it has `on_change: end`. If the policy was
+ * already applied (`is_changed` is false), it only reports a revocation that awaits an operator's confirmation. Prints
+ * any error, and returns CLI_INCOMPLETE if grants remain active, or else the exit code of their revocations. */
 int policy_change_await(struct cli *cli, const struct policy *policy, bool is_changed);
 
 #endif

@@ -33,7 +33,7 @@ enum profile_setting {
 
 struct profile {
     const char *name;
-    const char *values[PROFILE_SETTINGS]; /* NULL if not set. */
+    const char *values[PROFILE_SETTINGS]; /* The value of each setting, or NULL if it is not set. */
     struct arena *strings;                /* Owns the strings if the profile is in a `struct profiles`. */
 };
 

@@ -106,7 +106,7 @@ lapse_result lapse_token_hash(const char *token, uint8_t sha256[32], struct laps
 
 /* --- Backups: one call per chunk, so that the consumer can be arbitrarily slow ------------------------------------ */
 
-/* Maximum number of attempts. If a node fails, the backup restarts at another node. */
+/* Maximum number of attempts to download a backup. If a node fails, the download restarts at another node. */
 #define BACKUP_ATTEMPTS_MAX 4
 
 static const struct call_method backup_method = {"/lapse.v1.Cluster/Backup", &schema_backup_place, &schema_backup_chunk,

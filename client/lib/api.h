@@ -53,7 +53,7 @@ lapse_result lapse_token_hash(const char *token, uint8_t sha256[32], struct laps
 /* The callbacks run on the client's thread. Their arguments are valid until they return. */
 struct lapse_audit_callbacks {
     void (*on_record)(void *arg, const struct lapse_audit_record *record);
-    void (*on_head)(void *arg, const struct lapse_signed_head *head); /* May be NULL. */
+    void (*on_head)(void *arg, const struct lapse_signed_head *head); /* Receives each signed head; may be NULL. */
 };
 
 /* Streams audit records in revision order, each once, with the signed heads between them. After a change of node, the

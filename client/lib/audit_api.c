@@ -16,7 +16,8 @@ static const struct call_method evidence_method = {AUDIT "Evidence", &schema_evi
 struct reading {
     const struct lapse_audit_callbacks *callbacks;
     void *arg;
-    uint64_t seen, head_seen; /* The last revisions that were delivered. */
+    /* Revisions of the last record and of the last signed head that were delivered to the application. */
+    uint64_t seen, head_seen;
 };
 
 static void on_message(void (*each)(void), void *arg, const void *message)

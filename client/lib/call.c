@@ -22,7 +22,7 @@
 #include "net/grpc/grpc_trace.h"
 
 #define TIMEOUT_DEFAULT_MS 10000
-/* Minimum timeout of an attempt that gets half of the remaining time. */
+/* An attempt is normally limited to half of the call's remaining time, but never to less than this minimum. */
 #define SHARE_MS_MIN 500
 
 const struct codec_message call_message_codec = {
@@ -30,7 +30,8 @@ const struct codec_message call_message_codec = {
 
 struct lapse_call {
     struct client_task start_task, cancel_task;
-    _Atomic uint32_t refs; /* The client holds one until DONE, and the handle holds one. */
+    /* Reference count: one for the client until the call is DONE, and one for the caller's handle. */
+    _Atomic uint32_t refs;
     _Atomic bool done;
     struct lapse_client *client;
     const struct call_method *method;
@@ -45,7 +46,7 @@ struct lapse_call {
     struct link_connection *connection;
     bool cancelled;
     bool has_share;    /* This attempt has only half of the remaining time. */
-    bool perhaps_sent; /* An attempt may have reached a node, and its outcome is unknown. */
+    bool perhaps_sent; /* An attempt may have reached a node, and that attempt's outcome is unknown. */
     uint32_t timeout_ms;
     void *result;               /* The decoded output, or NULL. */
     struct lapse_error trouble; /* The latest transient failure or decoding error. */
@@ -139,8 +140,8 @@ static void on_message(struct grpc_request *request, struct slice message)
         call->callback.deliver_message(call->callback.each, call->callback.arg, result);
 }
 
-/* Returns true if the error is not a timeout of the call, but the response of a waiting revocation that lists the
- * unconfirmed points (grants.proto). */
+/* Returns true if the error is a revocation's response that lists the enforcement points that have not confirmed yet
+ * (grants.proto), and false for an ordinary timeout. */
 static bool is_pending_revocation(enum lapse_code code, const char *message)
 {
     static const char pending[] = "PENDING: ";
@@ -284,7 +285,8 @@ static const void *with_request_id(const struct call_method *method, const void 
     }
     const char *given = *(const char *const *)((const char *)args + method->request_id_offset);
     if (given != NULL && *given != '\0') {
-        (void)snprintf(id, LIMIT_REQUEST_ID + 1, "%s", given); /* The node rejects a longer ID. */
+        /* Truncation is harmless, because the node rejects a request ID that exceeds the limit. */
+        (void)snprintf(id, LIMIT_REQUEST_ID + 1, "%s", given);
         return args;
     }
     memcpy(copy, args, method->input->size);

@@ -10,9 +10,10 @@
 struct call_method {
     const char *path;
     const struct codec_message *input, *output;
-    size_t request_id_offset; /* Offset in the arguments; CALL_NO_REQUEST_ID if the method has no request ID. */
-    bool takes_time;          /* The method may block for long, so a slow response does not indicate a failed node. */
-    bool delivers_once;       /* The stream is not retried after its first message, so no message is delivered twice. */
+    /* Offset of the request ID in the argument struct; CALL_NO_REQUEST_ID if the method has no request ID. */
+    size_t request_id_offset;
+    bool takes_time;    /* The method may block for a long time, so a slow response does not indicate a failed node. */
+    bool delivers_once; /* The stream is not retried after its first message, so no message is delivered twice. */
 };
 
 /* Delivers the outcome of a call exactly once, on the client's thread. `result` is the method's output struct, or NULL
@@ -46,7 +47,7 @@ lapse_result call_blocking_stream(struct lapse_client *client, const struct call
 
 struct call_message {
     struct lapse_bytes bytes;
-    /* In the arguments, the request ID that is encoded in `bytes`; NULL if the method has none. */
+    /* For a call's arguments, a copy of the request ID that is encoded in `bytes`; NULL if the method has none. */
     const char *request_id;
 };
 /* The codec for the input and output of an opaque method. Such a method's request_id_offset is CALL_MESSAGE_REQUEST_ID

@@ -240,7 +240,8 @@ static void on_timer_closed(uv_handle_t *handle)
     CHECK(sem_post(&client->closed) == 0);
 }
 
-/* The link has closed. Run the tasks that the last callbacks have posted, so that they observe the shutdown. */
+/* Runs when the link has closed. It runs the tasks that the last callbacks have posted, so that those tasks observe the
+ * shutdown. */
 static void on_link_closed(void *arg)
 {
     struct lapse_client *client = arg;
@@ -323,8 +324,8 @@ void lapse_client_free(struct lapse_client *client)
     if (client == NULL)
         return;
     CHECK(!client_is_own_thread(client));
-    /* Schedule the turn under the lock. Otherwise an earlier turn might close the client before this one is
-     * scheduled. */
+    /* Schedule the client's callback (`turn`) under the lock. Otherwise an earlier run of that callback might close the
+     * client first. */
     pthread_mutex_lock(&client->lock);
     client->stop = true;
     client_thread_schedule(client->thread, &client->turn);

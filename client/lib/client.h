@@ -40,11 +40,12 @@ struct pending_ops {
 struct pending {
     TAILQ_ENTRY(pending) entry;
     const struct pending_ops *ops;
-    int64_t not_before_ms; /* CLOCK_BOOTTIME, like all local times here. */
-    bool is_idle;          /* No connection is opened for it before `not_before_ms`. */
-    int64_t deadline_ms;   /* INT64_MAX if there is no deadline. */
-    bool waiting;          /* It is in the queue. */
-    uint32_t attempts;     /* Number of consecutive transient failures. */
+    /* Earliest time at which the operation may start, on CLOCK_BOOTTIME like all local times here. */
+    int64_t not_before_ms;
+    bool is_idle;        /* If true, no connection is opened for this operation before `not_before_ms`. */
+    int64_t deadline_ms; /* INT64_MAX if there is no deadline. */
+    bool waiting;        /* The operation is in the client's queue. */
+    uint32_t attempts;   /* Number of consecutive transient failures. */
 };
 TAILQ_HEAD(pending_queue, pending);
 
@@ -60,7 +61,7 @@ struct lapse_client {
     struct pending_queue waiting;
     struct watch_list watches; /* All watches that have not finished. */
     TAILQ_HEAD(, lapse_call) running;
-    bool started;        /* The first turn has run. */
+    bool started;        /* The client's callback (`turn`) has run at least once on its thread. */
     _Atomic bool ending; /* The client is shutting down. Written by its thread, and read by any thread. */
     sem_t closed;        /* Posted when the thread no longer references the client. */
 
@@ -71,14 +72,17 @@ struct lapse_client {
 
     lapse_call_info_cb on_call_end; /* May be NULL. */
     void *on_call_end_arg;
-    /* As in link_handler, for a guard's stream; NULL in other clients. */
+    /* Accepts or rejects a move to another node, like link_handler.on_move. Only a guard's client sets it. */
     bool (*on_move)(void *arg, int64_t trip_us, const char *why);
     void *on_move_arg;
-    void (*on_membership)(void *arg); /* As in link_handler; may be NULL. Set it before the first call. */
+    /* Runs when a node has reported the cluster's membership; may be NULL. Set it before the first call. */
+    void (*on_membership)(void *arg);
     void *on_membership_arg;
     _Atomic uint32_t calls_open;
     uint32_t calls_max;
-    _Atomic uint32_t backups; /* In progress. The link does not move meanwhile, because a backup would restart. */
+    /* Number of backup downloads in progress. The link does not move to another node during a download, which would
+     * restart. */
+    _Atomic uint32_t backups;
 };
 
 /* Like lapse_client_new, but runs the client on `thread`, which other clients may share. With NULL it starts a

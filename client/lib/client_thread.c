@@ -25,7 +25,7 @@ static void dequeue_turn(struct client_thread *thread, struct client_turn *turn)
     turn->is_due = false;
 }
 
-/* Runs the turns that are due now. A turn that is scheduled meanwhile wakes the loop again. */
+/* Runs the scheduled callbacks (struct client_turn). A callback that is scheduled meanwhile wakes the loop again. */
 static void run_turns(struct client_thread *thread)
 {
     struct client_turn *turn;
@@ -110,7 +110,7 @@ void client_thread_unref(struct client_thread *thread)
     pthread_mutex_lock(&thread->lock);
     bool is_last = --thread->refs == 0;
     if (is_last)
-        /* Send it under the lock. Otherwise the thread might already have closed the handle. */
+        /* Send the wakeup under the lock. Otherwise the thread might already have closed the handle. */
         async_notify_send(&thread->wake);
     pthread_mutex_unlock(&thread->lock);
     if (!is_last)

@@ -19,7 +19,9 @@ enum codec_kind {
     CODEC_STRING,  /* const char *; never NULL in a decoded struct. */
     CODEC_BYTES,   /* struct lapse_bytes */
     CODEC_MESSAGE, /* An embedded struct; encoded only if it is not empty. */
-    CODEC_STRINGS, /* const char *const *, with a size_t at count_offset. The next two are arrays too. */
+    /* An array of strings (const char *const *), whose length is a size_t at count_offset. The next two kinds are
+     * arrays too. */
+    CODEC_STRINGS,
     CODEC_ENUMS,
     CODEC_MESSAGES,
 };
@@ -30,12 +32,13 @@ struct codec_field {
     uint32_t number;
     enum codec_kind kind;
     size_t offset;
-    size_t count_offset; /* For repeated fields. */
-    uint32_t count_max;  /* For repeated fields. A message with more elements is malformed. */
+    size_t count_offset; /* For a repeated field, the offset of its element count in the struct. */
+    /* For a repeated field, the maximum number of elements. A message with more elements is malformed. */
+    uint32_t count_max;
     const struct codec_message *message;
-    /* For a message or number in a oneof, the offset of the bool in the outer struct that records its presence. It is 0
-     * for other fields, so that bool is never the first member. An absent message is all zeros, and its strings are
-     * NULL. */
+    /* For a message or number in a oneof, the offset of the bool in the outer struct that records its presence. The
+     * offset is 0 for all other fields, so a presence flag must never be a struct's first member. An absent message is
+     * all zeros, and its strings are NULL. */
     size_t presence_offset;
 };
 
@@ -44,7 +47,8 @@ struct codec_message {
     size_t size;      /* Size of the struct. */
     const struct codec_field *fields;
     size_t n_fields;
-    /* There are no fields. The struct starts with a struct lapse_bytes that holds the encoded message. */
+    /* If true, the message has no field table. Its struct starts with a struct lapse_bytes that holds the encoded
+     * message. */
     bool is_opaque;
 };
 

@@ -16,8 +16,9 @@
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define SHARE_MS_MIN 500
 #define BACKOFF_DOUBLINGS_MAX 30
-/* TCP keepalive probes detect a dead node while no call is open. They are used only up to this keepalive interval. With
- * a longer interval they would also be sent during calls, and a lost probe would fail those calls. */
+/* TCP keepalive probes detect a dead node while no call is open. They are enabled only if the client's keepalive
+ * interval does not exceed this value. With a longer interval they would also be sent during calls, and a lost probe
+ * would fail those calls. */
 #define PROBES_UP_TO_MS 3000
 
 static void dial_next_endpoint(struct link *link);
@@ -73,8 +74,9 @@ lapse_result link_endpoint_add(struct link *link, struct slice text, bool is_see
     if (!slice_to_cstr(text, parsed.text, sizeof parsed.text))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "an endpoint is longer than %d characters",
                           LINK_ENDPOINT_SIZE - 1);
-    resolver_prefetch(parsed.host, RESOLVER_CLUSTER); /* A failover must not wait for DNS. */
-    /* The random order spreads clients over equal nodes, at the start and when their node fails. */
+    /* Resolve the name now, so that a failover does not wait for DNS. */
+    resolver_prefetch(parsed.host, RESOLVER_CLUSTER);
+    /* The random order spreads clients over equally near nodes, both at startup and when their node fails. */
     const uint32_t position = link_random_below(link->n_endpoints + 1);
     CHECK(link->n_endpoints < ARRAY_LEN(link->endpoints));
     link->endpoints[link->n_endpoints++] = link->endpoints[position];
@@ -270,7 +272,8 @@ static void begin_round(struct link *link)
         link->endpoints[i]->has_failed = false;
 }
 
-/* Returns the next endpoint that has not failed in this round, or NULL. Fallbacks come last. */
+/* Returns the next endpoint that has not failed in this round of attempts, or NULL. Fallback endpoints, which are not a
+ * member's primary address, come last. */
 static struct endpoint *next_endpoint(const struct link *link)
 {
     struct endpoint *fallback = NULL;
@@ -284,8 +287,8 @@ static struct endpoint *next_endpoint(const struct link *link)
     return fallback;
 }
 
-/* The next attempt always comes from the timer, so that no failure recurses into the next one. Half of the backoff is
- * random, so that clients that have lost the same node do not return together. */
+/* Schedules the next connection attempt. It always starts from the timer, so that a failure never causes recursion.
+ * Half of the backoff is random, so that clients that have lost the same node do not reconnect together. */
 static void schedule_attempt(struct link *link, bool is_round_over)
 {
     uint64_t delay_ms = 0;
@@ -312,7 +315,8 @@ static void note_failure(struct link *link, struct endpoint *endpoint, enum laps
     for (uint32_t i = 0; i < link->n_endpoints; i++)
         if (link->endpoints[i] == endpoint)
             link->next = (i + 1) % link->n_endpoints;
-    /* A fallback that is down must not hide that all members reject the certificate. */
+    /* Ignore transient failures of fallback endpoints here, so that they do not hide that all members reject the
+     * certificate. */
     if (link_is_permanent_failure(code) || !endpoint->is_fallback)
         link->hopeless = link_is_permanent_failure(code) ? link->hopeless + 1 : 0;
     schedule_attempt(link, link->only != NULL || next_endpoint(link) == NULL);
@@ -437,7 +441,8 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
         note_failure(link, connection->endpoint, why->code);
         (void)lapse_fail(&error, why->code == LAPSE_OK ? LAPSE_UNAVAILABLE : why->code, "%s: %s",
                          connection->endpoint->text, why->message);
-        /* A fallback is tried last, so its error would hide why the members have failed. */
+        /* A fallback endpoint is tried last, so its error would replace the error that explains why the members have
+         * failed. */
         if (!connection->endpoint->is_fallback || connection->fault.code != LAPSE_OK || !has_primary(link))
             link->handler.on_failure(link->arg, &error, link->hopeless >= link->n_endpoints);
     }
@@ -511,12 +516,14 @@ static void dial_next_endpoint(struct link *link)
         link_poll(link);
         return;
     }
-    /* The link has been idle since the last failure, so the nearest node may merely have closed an idle connection. */
+    /* The link has been idle since the last failure. That failure may have been the nearest node closing an idle
+     * connection, so try that node again. */
     if (clock_boot_ms() - link->failed_ms > 2 * (int64_t)link->backoff_max_ms + SHARE_MS_MIN) {
         begin_round(link);
         link_near_reset_failures(link);
     }
-    if (next_endpoint(link) == NULL) /* The membership has changed in this round. */
+    /* No endpoint remains if the membership has changed during this round of attempts. */
+    if (next_endpoint(link) == NULL)
         begin_round(link);
     if (link_standby_promote(link)) {
         link->handler.on_ready(link->arg);

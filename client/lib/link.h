@@ -80,8 +80,9 @@ const struct membership *link_membership(const struct link *link);
 /* Raises the base interval between searches for a nearer node to at least `ms`. */
 void link_survey_after(struct link *link, uint32_t ms);
 
-/* For a guard's link, which keeps a standby connection only if its node requests one. The link opens the connection at a
- * random time within `window_ms`; 0 closes it. `instance` identifies the enforcement point, and is copied. */
+/* Configures the standby connection of a guard's link, which keeps one only if its node requests it. The link opens the
+ * connection at a random time within `window_ms`; 0 closes it. `instance` identifies the enforcement point, and is
+ * copied. */
 void link_set_standby(struct link *link, uint32_t window_ms, const uint8_t instance[16]);
 
 bool link_is_ready(const struct link *link);

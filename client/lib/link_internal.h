@@ -11,16 +11,19 @@ struct endpoint {
     char text[LINK_ENDPOINT_SIZE];
     char host[LINK_ENDPOINT_SIZE];
     uint16_t port;
-    uint32_t references; /* The link's list and each connection hold one. */
-    bool is_seed;        /* It is configured. */
-    bool is_fallback;    /* It is not the primary endpoint of a member, so it is tried last. */
-    uint64_t node;       /* The node that is expected there, or was found there last; 0 if unknown. */
-    bool has_failed;     /* It has failed in this round of attempts. */
-    bool was_left;       /* It has failed since the last link_near_reset_failures, so the first scouts skip it. */
-    int64_t trip_us, measured_ms; /* The last round-trip time and when it was measured; 0 if it never was. */
-    int64_t barred_until_ms;      /* The link does not move to it before this time. */
-    uint32_t bars;                /* Number of consecutive moves to it that were followed by an early failure. */
-    int64_t failed_ms;            /* Boot time at which a connection to it last failed; 0 if none has. */
+    uint32_t references; /* Reference count: one for the link's list of endpoints, and one for each connection. */
+    bool is_seed;        /* The endpoint was configured by the application. */
+    bool is_fallback;    /* The endpoint is not the primary address of a member, so it is tried last. */
+    uint64_t node;       /* ID of the node that is expected at this endpoint, or was last found there; 0 if unknown. */
+    bool has_failed;     /* The endpoint has failed in the current round of connection attempts. */
+    /* The endpoint has failed since the last link_near_reset_failures, so the search for a nearer node skips it at
+     * first. */
+    bool was_left;
+    int64_t trip_us, measured_ms; /* The last round-trip time and when it was measured; 0 if it was never measured. */
+    int64_t barred_until_ms;      /* The link does not move to this endpoint before this time. */
+    uint32_t bars; /* Number of consecutive moves to this endpoint that were followed by an early failure. */
+    /* Time on the boot clock at which a connection to this endpoint last failed; 0 if none has failed. */
+    int64_t failed_ms;
 };
 
 /* Returns false for the second address of a member, and for an address at which a non-member was found. */
@@ -35,15 +38,19 @@ struct link_connection {
     struct endpoint *endpoint;
     struct grpc_channel *channel;
     uint32_t calls;
-    bool retired; /* It gets no new calls. A connection that is not retired, current, standby or a poll is a scout. */
+    /* The connection gets no new calls. A connection that is not retired, current, standby or a poll is a scout, which
+     * measures the distance to a node. */
+    bool retired;
     bool closing;
-    bool is_poll;             /* It only requests the membership, and is never current or a scout. */
-    bool is_verified;         /* It is open, and its node may receive calls. */
+    /* The connection only requests the membership. It never becomes the current connection or measures a distance. */
+    bool is_poll;
+    bool is_verified;         /* The connection is open, and its node is trusted to receive calls. */
     uint64_t node;            /* The ID in the node's certificate. */
-    struct lapse_error fault; /* Why this side has closed it. */
-    int64_t since_ms;         /* When it opened, or when the link moved to it; 0 before that. */
+    struct lapse_error fault; /* Why the client has closed the connection. */
+    int64_t since_ms;         /* When the connection opened, or when the link moved to it; 0 before that. */
     bool was_moved_to;
-    bool serves; /* During a trial, its node has reported only SERVING. */
+    /* While the link tests this nearer node before moving to it, every health check has returned SERVING. */
+    bool serves;
 };
 
 struct link_vote {
@@ -52,9 +59,10 @@ struct link_vote {
 };
 
 struct link_poll {
-    uint32_t n_open;               /* Number of its connections; 0 if no poll is in progress. */
+    uint32_t n_open;               /* Number of connections of the membership poll; 0 if no poll is in progress. */
     uint32_t n_permanent_failures; /* Number of endpoints that have rejected the client's certificate. */
-    bool is_blocking;              /* The link knows no member, and connects only after this poll. */
+    /* The link has no known member, so it opens a connection for calls only after this membership poll. */
+    bool is_blocking;
     bool has_succeeded;
     struct link_vote *votes;
     uint32_t n_votes, most_votes;
@@ -63,12 +71,15 @@ struct link_poll {
 };
 
 struct link_standby {
-    struct link_connection *connection; /* NULL if there is none. */
-    struct grpc_request *call;          /* Its Cluster.Standby call; NULL until both connections are open. */
-    uv_timer_t timer;                   /* Until the next attempt to open it. */
-    uint32_t failures;                  /* Consecutive attempts that have failed. */
-    int64_t not_before_ms;              /* Boot time at which the backoff after a failure expires. */
-    uint32_t window_ms;                 /* For a guard: see link_set_standby. */
+    struct link_connection *connection; /* The standby connection; NULL if there is none. */
+    /* The Cluster.Standby call on the standby connection; NULL until the current and the standby connection are both
+     * open. */
+    struct grpc_request *call;
+    uv_timer_t timer;      /* Timer for the next attempt to open the standby connection. */
+    uint32_t failures;     /* Number of consecutive failed attempts to open the standby connection. */
+    int64_t not_before_ms; /* Time on the boot clock at which the backoff after a failure expires. */
+    /* For a guard, the period within which it opens the standby connection; see link_set_standby. */
+    uint32_t window_ms;
     uint8_t instance[16];
 };
 
@@ -77,12 +88,12 @@ struct link {
     struct link_handler handler;
     void *arg;
 
-    struct endpoint *endpoints[LINK_ENDPOINTS_MAX + LIMIT_PEERS]; /* In random order. */
+    struct endpoint *endpoints[LINK_ENDPOINTS_MAX + LIMIT_PEERS]; /* The known endpoints, in random order. */
     uint32_t n_endpoints, n_seeds;
     uint32_t next; /* Index of the next endpoint to try. */
 
     struct membership membership;
-    char *membership_file; /* May be NULL. */
+    char *membership_file; /* Path of the file that stores the membership; may be NULL. */
     bool has_fixed_endpoints, confirms_nodes;
     struct link_poll poll;
     uv_timer_t refresh;
@@ -90,24 +101,31 @@ struct link {
     char *certificate, *key, *ca_file, *server;
     struct tls_identity *identity;
     bool stale;
-    struct endpoint *only; /* With `stale`, the first endpoint that responded. The link uses no other. */
+    /* With the option `stale`, the first endpoint that responded. The link then uses no other endpoint. */
+    struct endpoint *only;
     uint32_t connect_timeout_ms, keepalive_ms, keepalive_timeout_ms, backoff_min_ms, backoff_max_ms;
 
     TAILQ_HEAD(, link_connection) connections;
-    struct link_connection *current; /* Connecting or ready; NULL while idle or in backoff. */
-    uint32_t failures;               /* Number of consecutive failed attempts. */
-    uint32_t rounds;                 /* Consecutive rounds in which all endpoints have failed. */
-    uint32_t hopeless;               /* Number of consecutive attempts in which the certificate was rejected. */
-    int64_t failed_ms;               /* Time of the last failed attempt. */
+    /* The connection for new calls, which may still be connecting; NULL while the link is idle or in backoff. */
+    struct link_connection *current;
+    uint32_t failures; /* Number of consecutive failed attempts. */
+    uint32_t rounds;   /* Consecutive rounds in which all endpoints have failed. */
+    uint32_t hopeless; /* Number of consecutive attempts in which the certificate was rejected. */
+    int64_t failed_ms; /* Time of the last failed attempt. */
     uv_timer_t pause;
     bool pausing;
     bool closing;
     uint32_t timers_open;
 
-    uv_timer_t near;             /* The current connection's head start while it opens, and then the next survey. */
-    bool resolves;               /* The current connection had no socket at the last check (DNS lookup). */
-    bool has_scouted;            /* Scouts were started for the current connection. */
-    uint32_t survey_ms, surveys; /* The base interval of surveys, and how often it has been doubled. */
+    /* While the current connection opens, this timer delays attempts at other endpoints. Afterwards it starts the next
+     * search for a nearer node. */
+    uv_timer_t near;
+    /* At the last check, the current connection had no socket because its DNS lookup was still in progress. */
+    bool resolves;
+    /* Connections that measure the distance to other nodes (scouts) were started for the current connection. */
+    bool has_scouted;
+    /* The base interval between searches for a nearer node, and how often it has been doubled. */
+    uint32_t survey_ms, surveys;
 
     struct link_standby standby;
 };
@@ -140,11 +158,12 @@ bool link_is_permanent_failure(enum lapse_code code);
 void link_endpoint_unref(struct endpoint *endpoint); /* Accepts NULL. */
 /* Reads the stored membership, and adds its endpoints. */
 void link_members_load(struct link *link);
-/* Checks the node of a connection that has just opened. link_verified or link_reject follows, unless it is a poll's. */
+/* Checks the node of a connection that has just opened. link_verified or link_reject follows, unless the connection
+ * belongs to a membership poll. */
 void link_members_opened(struct link_connection *connection, const struct stream_peer *peer);
 /* Returns whether the link has to confirm the membership before it uses any node. */
 bool link_needs_poll(const struct link *link);
-/* Starts a poll, unless one is in progress. */
+/* Requests the membership from all endpoints, unless such a poll is already in progress. */
 void link_poll(struct link *link);
 void link_poll_closed(struct link_connection *connection, const struct lapse_error *why);
 
@@ -152,7 +171,8 @@ void link_poll_closed(struct link_connection *connection, const struct lapse_err
 /* Schedules the standby connection. Call it when the endpoints change, and when the current connection is dialled or
  * receives its first open call. */
 void link_standby_schedule(struct link *link);
-/* Call it when the standby connection has opened, or another connection has opened or become the current one. */
+/* Updates the standby state. Call it when the standby connection has opened, or another connection has opened or become
+ * the current one. */
 void link_standby_update(struct link *link);
 /* Makes an open standby connection the current one, if its node has not failed in this round. Returns whether it did. */
 bool link_standby_promote(struct link *link);
@@ -160,7 +180,8 @@ bool link_standby_promote(struct link *link);
  * its standby connection, because it is only waiting for its reconnect delay. */
 void link_standby_release(struct link *link);
 /* Closes the standby connection, and makes its endpoint the next one to dial. Call it after leaving an open connection
- * without a hint. One partition may have cut off both nodes, and only a new connection detects that quickly. */
+ * without a hint from the standby node. One partition may have cut off both nodes, and only a new connection detects
+ * that quickly. */
 void link_standby_redial(struct link *link);
 /* Forgets the standby connection, which has failed or was retired, and schedules the next with a backoff of at least
  * `least_backoff_ms`. */
@@ -169,15 +190,15 @@ void link_standby_fail(struct link *link, int64_t least_backoff_ms);
 /* --- link_near.c --- */
 /* Returns the connection's round trip in microseconds; 0 if TCP is not connected. */
 int64_t link_round_trip_us(const struct link_connection *connection);
-/* Call it when the current connection has just been started. */
+/* Starts the choice of the nearest node. Call it when the current connection has just been started. */
 void link_near_dialled(struct link *link);
 /* Implements tls_options.on_connected for every connection. */
 bool link_near_connected(void *connection);
-/* Call it when any connection has opened. */
+/* Lets the choice of the nearest node consider this connection. Call it when any connection has opened. */
 void link_near_opened(struct link_connection *connection);
-/* Call it when the current connection has failed. */
+/* Records a failure for the choice of the nearest node. Call it when the current connection has failed. */
 void link_near_failed(struct link_connection *connection);
-/* Allows scouts to try all endpoints again. Call it after a period without failures. */
+/* Allows the search for a nearer node to try all endpoints again. Call it after a period without failures. */
 void link_near_reset_failures(struct link *link);
 
 #endif

@@ -56,8 +56,8 @@ static uint64_t hash_seeds(const struct link *link)
     return sum;
 }
 
-/* Makes the endpoints match the membership. Each member has one primary endpoint, so that a failed node costs one
- * attempt in a round even if it has two names. */
+/* Makes the endpoints match the membership. Each member has one primary endpoint, so that a failed node costs only one
+ * attempt per round even if it has two addresses. */
 static void update_endpoints(struct link *link)
 {
     const struct membership *membership = &link->membership;
@@ -96,8 +96,9 @@ static void on_membership_changed(struct link *link)
         membership_save(link->membership_file, &link->membership);
 }
 
-/* Records that a seed leads to a member. The seed is known to work from here, so it replaces the advertised address,
- * which may be unreachable behind NAT or a load balancer. Returns whether the membership has changed. */
+/* Records that a seed (a configured endpoint) leads to a member. The seed is known to be reachable from this client, so
+ * it replaces the advertised address, which may be unreachable behind NAT or a load balancer. Returns whether the
+ * membership has changed. */
 static bool record_seed(struct link *link, const struct link_connection *connection)
 {
     struct membership_node *node = membership_find(&link->membership, connection->node);
@@ -130,7 +131,8 @@ void link_members_load(struct link *link)
 {
     if (link->membership_file != NULL)
         membership_load(link->membership_file, &link->membership);
-    /* Other seeds may belong to another cluster, so the stored addresses wait until a seed has responded. */
+    /* If the configured endpoints have changed, they may belong to another cluster. The stored addresses are then not
+     * used until a configured endpoint has responded. */
     if (link->membership.seeds_hash == hash_seeds(link))
         update_endpoints(link);
 }
@@ -158,7 +160,8 @@ static void on_response(struct grpc_request *request, struct slice message)
     struct membership received;
     if (connection->closing || !membership_decode(message, &received))
         return;
-    /* An advertised address is valid in the cluster's network. From here, it may lead to another cluster. */
+    /* An advertised address is valid in the cluster's own network. From this client's network, it may lead to another
+     * cluster. */
     if (!connection->endpoint->is_seed && strcmp(received.cluster, link->membership.cluster) != 0) {
         link_reject(connection, "the node belongs to another cluster (%s)", received.cluster);
         return;
@@ -206,7 +209,8 @@ bool link_needs_poll(const struct link *link)
     return link->confirms_nodes && link->membership.n_nodes == 0 && link->n_seeds > 1;
 }
 
-/* Returns the number of distinct nodes that have reported the same configuration as `membership` at a seed. */
+/* Returns the number of distinct nodes at configured endpoints that have reported the same configuration as
+ * `membership`. */
 static uint32_t count_votes(const struct link *link, const struct membership *membership)
 {
     uint32_t votes = 0;
@@ -338,8 +342,11 @@ void link_members_opened(struct link_connection *connection, const struct stream
         if (clock_boot_ms() - link->poll.finished_ms >= link->backoff_max_ms)
             link_poll(link);
     } else {
-        /* The response precedes those of the calls that follow, so even a short command stores the membership. */
-        connection->is_verified = is_seed; /* Only an advertised endpoint has to prove its cluster. */
+        /* The membership response arrives before the responses to later calls, so even a short command stores the
+         * membership. */
+        /* A configured endpoint is trusted. An advertised endpoint must first show that it belongs to the same
+         * cluster. */
+        connection->is_verified = is_seed;
         if (!link->confirms_nodes || !is_seed)
             request_membership(connection);
         if (!link->confirms_nodes)

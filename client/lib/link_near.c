@@ -22,13 +22,14 @@
 #include "base/minmax.h"
 #include "net/round_trip.h"
 
-/* Round trips within a site, or between the zones of a cloud region, are shorter than this. */
+/* A node whose round trip is shorter than this is near. Round trips within a site, or between the zones of a cloud
+ * region, are shorter. */
 #define NEAR_US 5000
 #define STAGGER_MS 250
 #define TRIAL_MS 1000
 #define REMEASURE_INTERVAL_MS (3600 * 1000)
-/* Maximum number of doublings of the survey interval. A connection that outlives the longest interval counts as
- * stable. */
+/* Maximum number of doublings of the interval between searches for a nearer node. A connection that outlives the
+ * longest interval counts as stable. */
 #define DOUBLINGS_MAX 3
 #define BARS_MAX 6
 #define HEALTH_PATH "/grpc.health.v1.Health/Watch"
@@ -45,7 +46,7 @@ static bool is_much_nearer(int64_t trip_us, int64_t than_us)
     return trip_us + NEAR_US < than_us && 4 * trip_us < 3 * than_us;
 }
 
-/* Returns whether this is the current connection or a scout. */
+/* Returns whether this is the current connection, or a scout connection that may replace it. */
 static bool is_contender(const struct link_connection *connection)
 {
     return !connection->retired && !connection->is_poll && connection != connection->link->standby.connection;
@@ -56,14 +57,15 @@ static bool is_scout(const struct link_connection *connection)
     return is_contender(connection) && connection != connection->link->current;
 }
 
-/* Starts a scout unless the endpoint already has a connection. Returns whether a new attempt has started. */
+/* Starts a scout, a connection that measures the distance to the endpoint, unless the endpoint already has a
+ * connection. Returns whether a new attempt has started. */
 static bool send_scout(struct link *link, struct endpoint *endpoint)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
         if (connection->endpoint == endpoint && is_contender(connection))
             return false;
-    /* A scout's failure is not reported, because the current connection continues. */
+    /* The failure of this additional connection is not reported, because the current connection continues. */
     return lapse_is_ok(link_connect(link, endpoint, &connection, NULL));
 }
 
@@ -85,8 +87,9 @@ static bool is_connecting(const struct link *link)
     return link->current != NULL && link_round_trip_us(link->current) == 0 && link_has_others(link);
 }
 
-/* A member that has failed in this round is more likely to serve than a silent fallback, or than a silent advertised
- * address that was never reached from here, such as one behind a load balancer. */
+/* Retries the members that have failed in this round. They are more likely to work than an unresponsive fallback
+ * endpoint, or an unresponsive advertised address that this client has never reached, such as one behind a load
+ * balancer. */
 static void retry_failed_members(uv_timer_t *timer)
 {
     struct link *link = timer->data;
@@ -112,8 +115,8 @@ static void on_stagger(uv_timer_t *timer)
     CHECK(uv_timer_start(timer, retry_failed_members, has_started ? STAGGER_MS : 0, 0) == 0);
 }
 
-/* Counts the attempts that a retried member has overtaken as failed, so that the round completes. Otherwise the nearest
- * member would win each retry, and the others would never be used. */
+/* Counts the unanswered attempts as failed when a retried member has connected first, so that the round of attempts
+ * completes. Otherwise the nearest member would win each retry, and the other endpoints would never be used. */
 static void fail_silent_endpoints(struct link *link)
 {
     struct link_connection *connection;
@@ -126,7 +129,7 @@ static void on_head_start_over(uv_timer_t *timer)
 {
     struct link *link = timer->data;
     const struct stream *stream = link->current == NULL ? NULL : grpc_channel_stream(link->current->channel);
-    /* If TCP has connected, the loop was busy and link_near_connected follows. */
+    /* If TCP has connected, this timer fired only because the loop was busy, and link_near_connected will run next. */
     if (stream == NULL || link_round_trip_us(link->current) != 0)
         return;
     /* The duration of a DNS lookup does not indicate the node's distance. */
@@ -149,7 +152,9 @@ void link_near_dialled(struct link *link)
             link_retire(connection);
     link->has_scouted = false;
     link->resolves = tls_stream_socket(grpc_channel_stream(link->current->channel)) < 0;
-    uv_update_time(link->loop); /* Do not count the reading of the certificate files against the head start. */
+    /* Update the loop's clock, so that reading the certificate files does not shorten the delay before other endpoints
+     * are tried. */
+    uv_update_time(link->loop);
     CHECK(uv_timer_start(&link->near, on_head_start_over, NEAR_US / 1000, 0) == 0);
 }
 
@@ -176,7 +181,7 @@ bool link_near_connected(void *arg)
     if (current_us != 0 && !is_much_nearer(trip_us, current_us))
         return false;
     if (current->since_ms == 0) {
-        /* If the current connection is not established yet, it continues as a scout to measure its distance. */
+        /* If the current connection is not established yet, keep it open to measure the distance to its node. */
         if (current_us != 0)
             link_retire(current);
         if (connection->endpoint->has_failed)
@@ -286,8 +291,8 @@ void link_near_failed(struct link_connection *connection)
         endpoint->barred_until_ms = now_ms + (proof_ms << endpoint->bars);
         endpoint->bars += endpoint->bars < BARS_MAX;
     }
-    /* Each response starts a new round. Without this flag, two near nodes that respond and then fail would alternate
-     * forever. */
+    /* Each response from a node starts a new round of attempts. Without this flag, the link would alternate forever
+     * between two near nodes that respond and then fail. */
     endpoint->was_left = true;
     endpoint->failed_ms = now_ms;
 }

@@ -20,13 +20,15 @@
 #include "client/rpc.h"
 
 #define STANDBY_PATH "/lapse.v1.Cluster/Standby"
-/* A handshake or a call is slow after this fraction of the connect timeout (50 ms by default) plus SLOW_ROUND_TRIPS. */
+/* A handshake or a call counts as slow after the connect timeout divided by this number (50 ms by default), plus
+ * SLOW_ROUND_TRIPS round trips. */
 #define SLOW_TIMEOUT_DIVISOR 20
 #define SLOW_ROUND_TRIPS 4
-/* The backoff starts at the link's shortest, and doubles up to this multiple of its longest. */
+/* The standby connection's backoff starts at the link's minimum backoff, and doubles up to this multiple of the link's
+ * maximum backoff. */
 #define BACKOFF_FACTOR_MAX 8
 #define BACKOFF_DOUBLINGS_MAX 20
-/* Backoff after a node has rejected the call for lack of capacity. */
+/* Backoff after a node has rejected the Cluster.Standby call for lack of capacity. */
 #define REJECTED_BACKOFF_MS (10 * 60 * 1000)
 
 static bool is_wanted(const struct link *link)
@@ -64,7 +66,8 @@ static bool is_better(const struct endpoint *endpoint, const struct endpoint *th
     return endpoint->trip_us != 0 && (than->trip_us == 0 || 2 * endpoint->trip_us < than->trip_us);
 }
 
-/* Returns the endpoint of another node whose last failure is oldest, preferring a near one, or NULL. */
+/* Returns the endpoint for the standby connection, or NULL. It chooses the other node whose last failure is oldest, and
+ * prefers a near node. */
 static struct endpoint *choose_endpoint(const struct link *link)
 {
     const struct endpoint *current = link->current->endpoint;
@@ -94,7 +97,7 @@ static void open_standby(uv_timer_t *timer)
     struct link *link = timer->data;
     if (link->standby.connection != NULL || !is_wanted(link))
         return;
-    /* Until TCP has connected, the scouts of link_near.c try the other endpoints. */
+    /* Until the current connection has connected over TCP, link_near.c already tries the other endpoints. */
     if (link_round_trip_us(link->current) == 0 && !link->current->is_verified) {
         link_standby_schedule(link);
         return;
@@ -243,7 +246,7 @@ static void start_call(struct link *link)
 void link_standby_update(struct link *link)
 {
     struct link_connection *standby = link->standby.connection, *current = link->current;
-    if (link->standby.call != NULL) /* The call names the previous node. */
+    if (link->standby.call != NULL) /* The running Cluster.Standby call refers to the node that was current before. */
         drop_standby(link);
     if (link->standby.connection == NULL)
         link_standby_schedule(link);
@@ -251,7 +254,8 @@ void link_standby_update(struct link *link)
         return;
     else if (!current->is_verified)
         move_to_standby(link);
-    else if (standby->node == current->node) /* For example, both endpoints lead to one load balancer. */
+    else if (standby->node == current->node)
+        /* Both connections can reach the same node, for example through a load balancer. */
         link_retire(standby);
     else
         start_call(link);

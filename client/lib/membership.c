@@ -115,7 +115,7 @@ bool membership_update(struct membership *known, const struct membership *receiv
             add_removed(&next, old->id);
             continue;
         }
-        /* The sender does not know the endpoint of a node that has been down since the sender started. */
+        /* The reporting node sends no endpoint for a member that has been down since the reporting node started. */
         if (node->endpoint[0] == '\0')
             memcpy(node->endpoint, old->endpoint, sizeof node->endpoint);
         if (old->endpoint[0] == '\0' || strcmp(node->endpoint, old->endpoint) == 0)

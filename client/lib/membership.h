@@ -19,7 +19,7 @@
 struct membership_node {
     uint64_t id;
     char endpoint[MEMBERSHIP_ENDPOINT_SIZE]; /* The client address that the node advertises; "" if unknown. */
-    char seed[MEMBERSHIP_ENDPOINT_SIZE];     /* A configured endpoint at which the client has reached it, or "". */
+    char seed[MEMBERSHIP_ENDPOINT_SIZE]; /* A configured endpoint at which the client has reached this node, or "". */
 };
 
 /* A zeroed struct is an unknown membership. */
@@ -47,8 +47,8 @@ bool membership_update(struct membership *known, const struct membership *receiv
 
 /* Reads the file. If it is missing or damaged, the membership is unknown. */
 void membership_load(const char *path, struct membership *membership);
-/* Replaces the file atomically; several processes may do so at once. It does not wait for the disk, and ignores errors:
- * a client without the file starts from its seeds. */
+/* Replaces the file atomically; several processes may do so at once. It does not wait for the disk, and ignores errors,
+ * because a client without the file starts from its configured endpoints. */
 void membership_save(const char *path, const struct membership *membership);
 
 #endif

@@ -34,14 +34,16 @@
 struct lapse_watch {
     struct client_task start_task, stop_task;
     TAILQ_ENTRY(lapse_watch) entry; /* In client->watches. */
-    _Atomic uint32_t refs;          /* The client holds one until the timer is closed, and the handle holds one. */
+    /* Reference count: one for the client until the timer is closed, and one for the caller's handle. */
+    _Atomic uint32_t refs;
     _Atomic bool ended;
     struct lapse_client *client;
     struct lapse_watch_callbacks callbacks;
     void *arg;
 
     /* The remaining members belong to the client's thread. */
-    /* An owned deep copy. Its `epoch`, `revision` and `snapshot` are updated for the next stream's request. */
+    /* A deep copy of the watch's options. Its `epoch`, `revision` and `snapshot` are updated for the next stream's
+     * request. */
     struct lapse_watch_options options;
     struct pending pending;
     uv_timer_t silence;
@@ -49,7 +51,7 @@ struct lapse_watch {
     struct link_connection *connection;
     char endpoint[LINK_ENDPOINT_SIZE];
     bool stopping;
-    bool was_in_place;        /* Any stream has been established. */
+    bool was_in_place;        /* At least one stream of this watch has been established. */
     bool created;             /* The current stream is established. */
     bool in_snapshot;         /* The current stream is in a snapshot and awaits snapshot_end. */
     bool snapshot_partial;    /* Part of an incomplete snapshot was delivered. */
@@ -164,7 +166,7 @@ static void handle_event(struct lapse_watch *watch, const struct watch_message *
     } else {
         watch->stream_revision = revision;
         if (revision <= watch->options.revision)
-            return; /* This node lags behind the previous one, which delivered the event. */
+            return; /* Skip the event: the previous node has already delivered it, and this node lags behind. */
         move_to(watch, message->epoch, revision);
         deliver_event(watch, message->epoch, &message->event);
     }
@@ -173,7 +175,7 @@ static void handle_event(struct lapse_watch *watch, const struct watch_message *
 static void handle_progress(struct lapse_watch *watch, const struct watch_message *message)
 {
     if (watch->in_snapshot || message->progress.revision < watch->options.revision)
-        return; /* The mark only shows that the node is alive. */
+        return; /* This progress message only shows that the node is alive. */
     if (message->epoch != watch->options.epoch) {
         cancel_stream(watch, "the node changed to another epoch without a resync");
         return;
@@ -297,8 +299,8 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     client_process_queue(client);
 }
 
-/* Leaves the stream if the silence timeout has expired, and otherwise sets the timer to its expiry. A frozen node cannot
- * close the stream itself, and a proxy in front of it may keep the connection alive. */
+/* Cancels the stream if no message has arrived within the timeout, and otherwise sets the timer to that timeout. A
+ * frozen node cannot close the stream itself, and a proxy in front of it may keep the connection alive. */
 static void check_silence(uv_timer_t *timer)
 {
     struct lapse_watch *watch = timer->data;

@@ -30,7 +30,7 @@ static int is_archive(const struct dirent *entry)
 
 struct directory {
     const char *path;
-    struct dirent **files; /* Oldest first. */
+    struct dirent **files; /* The archive's files, oldest first. */
     int n;
 };
 

@@ -45,7 +45,8 @@ json_t *audit_member(const json_t *object, const char *path);
 
 #define AUDIT_CLOCK_SIZE VALUE_TIME_SIZE
 
-/* The time of the records that initialize a cluster. Every member derives them separately, so they have no real time. */
+/* The timestamp of the records that initialize a cluster. Every member creates these records independently, so they
+ * cannot carry a real time. */
 #define AUDIT_BOOTSTRAP_TIME_MS 1
 
 /* Writes a time as "2026-01-31T18:00:00.123Z", "-" for 0, or "(bootstrap)" for AUDIT_BOOTSTRAP_TIME_MS. Returns `out`. */
@@ -57,7 +58,7 @@ const char *audit_duration(int64_t ms, char out[AUDIT_CLOCK_SIZE]);
 /* Writes "FROM to TO", or "until TO" if the period has no start (`from_ms` is 0). Returns `out`. */
 const char *audit_period(int64_t from_ms, int64_t to_ms, char out[AUDIT_PERIOD_SIZE]);
 
-/* Returns the suffix of a regular noun that follows the number `n`. */
+/* Returns the plural suffix for a count of `n`: "" or "s". */
 static inline const char *audit_plural(int64_t n)
 {
     return n == 1 ? "" : "s";

@@ -22,21 +22,23 @@
 enum { ACCOUNT_CHANGE = 3001, AUTHORIZE_SESSION = 3003, ENTITY = 3004, USER_ACCESS = 3005 };
 enum { INFORMATIONAL = 1, LOW = 2, MEDIUM = 3 };
 enum { SUCCESS = 1, FAILURE = 2 };
-enum { CREATE = 1, UPDATE = 3, DELETE = 4 }; /* Activities of 3004. */
+enum { CREATE = 1, UPDATE = 3, DELETE = 4 }; /* Activity IDs of the OCSF class 3004, Entity Management. */
 enum {
     ASSIGN_PRIVILEGES = 1,
     REVOKE_PRIVILEGES = 2,
     ASSIGN_ROLE = 3,
     REMOVE_ROLE = 4
-};                                          /* Activities of 3005; 3003 uses the first. */
-enum { ENABLE = 2, DISABLE = 5, LOCK = 9 }; /* Activities of 3001. */
+    /* Activity IDs of the OCSF class 3005, User Access Management. Class 3003, Authorize Session, uses the first one
+ * too. */
+};
+enum { ENABLE = 2, DISABLE = 5, LOCK = 9 }; /* Activity IDs of the OCSF class 3001, Account Change. */
 enum { OTHER = 99 };
 
 struct mapping {
     const char *type;
     int class_uid, activity;
     const char *object; /* The member of the event that contains the affected object. */
-    const char *uid;    /* The member of that object that identifies it. */
+    const char *uid;    /* The member of the affected object that holds its ID. */
     int severity;
 };
 
@@ -180,7 +182,8 @@ static void put_access(json_t *out, const json_t *event)
                                   audit_text(event, "grant.resource")));
 }
 
-/* The class requires privileges, so use the grant's actions if the event has them, and otherwise the grant's ID. */
+/* The OCSF class requires a list of privileges, so use the grant's actions if the event has them, and otherwise the
+ * grant's ID. */
 static void put_session(json_t *out, const json_t *event)
 {
     json_t *actions = audit_member(event, "grant.actions");

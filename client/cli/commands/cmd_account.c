@@ -57,7 +57,8 @@ static int cmd_account_list(struct cli *cli)
 
 /* ---- add, remove */
 
-/* Returns the issuer's name in the cluster. "certificate" maps to a name that no issuer can have. */
+/* Returns the cluster's name for the issuer that the user typed. The word "certificate" maps to a reserved name that no
+ * real issuer can have. */
 static const char *issuer_of(const char *typed)
 {
     return strcmp(typed, "certificate") == 0 ? "certificate:" : typed;

@@ -308,8 +308,8 @@ static int check_change(struct cli *cli, const struct changes *changes, const st
                                                                              : known_name_check_member(cli, name);
 }
 
-/* Warns about names in policies that match none of the cluster's roles. This is meaningful only once those roles match
- * the files. */
+/* Warns about names in policies that match no principal with a role. The warning is meaningful only once the cluster's
+ * roles match the files. */
 static lapse_result warn_unmatched(struct cli *cli, const struct changes *changes, bool applied,
                                    struct lapse_error *error)
 {
@@ -390,7 +390,7 @@ static int await_barriers(struct cli *cli, uint64_t revision)
 }
 
 /* Waits for the revocations that the cluster performs in the background. Unchanged policies are included, so that a
- * retry does not succeed while a hold is open. Returns an exit code. */
+ * retry does not succeed while a mass revocation still awaits an operator's confirmation. Returns an exit code. */
 static int await_policies(struct cli *cli, const struct changes *changes)
 {
     int code = CLI_OK;
@@ -437,7 +437,8 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
         if (has_policy)
             outcome = outcome_worst(outcome, await_barriers(cli, *revision));
     }
-    (void)warn_unmatched(cli, changes, true, &error).code; /* It prints only warnings. */
+    /* Ignore the result, because this check only prints warnings. */
+    (void)warn_unmatched(cli, changes, true, &error).code;
     if (may_revoke && cli_output(cli) == CLI_TABLE)
         fputs("If this revokes the access of many users, the revocation is held until an operator confirms it; see "
               "`lapse lifecycle show`.\n",

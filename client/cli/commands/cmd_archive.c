@@ -33,9 +33,9 @@ _Static_assert(LIMIT_AUDIT_SEGMENT == 65536, "the default of --records, below");
 struct archiving {
     struct cli *cli;
     const char *directory;
-    int fd; /* The locked directory. */
+    int fd; /* Descriptor of the archive directory, which is locked. */
     struct lapse_audit_head newest;
-    struct audit_source source;  /* Provides the keys. */
+    struct audit_source source;  /* Provides the nodes' public keys for verifying signatures. */
     struct audit_verify *verify; /* Verifies all files in the directory. */
     struct audit_verdict verdict;
     uint64_t written;
@@ -138,7 +138,7 @@ static lapse_result write_file(struct archiving *archiving, uint64_t from, uint6
     if (fd < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot write %s: %s", fresh, strerror(errno));
     lapse_result result = write_records(archiving, fd, from, to, error);
-    (void)close(fd); /* The file has been synced. */
+    (void)close(fd); /* The file has been synced, so an error from close can be ignored. */
     if (lapse_is_ok(result))
         result = audit_archive_read(archiving->verify, fresh, error);
     if (lapse_is_ok(result))
@@ -177,8 +177,8 @@ static lapse_result find_begin(const struct archiving *archiving, uint64_t *from
     return result;
 }
 
-/* Writes all complete files up to --before. Files end at the nodes' segment boundaries, wherever the first file
- * starts. */
+/* Writes all complete files up to --before. Each file ends at a boundary of the nodes' audit segments, even if the
+ * first file starts within a segment. */
 static lapse_result write_due(struct archiving *archiving, struct lapse_error *error)
 {
     static const struct lapse_audit_callbacks callbacks = {read_record_time, NULL};

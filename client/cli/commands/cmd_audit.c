@@ -195,7 +195,7 @@ static int query_all(struct cli *cli, struct lapse_audit_filter *filter, bool in
 
 struct tail {
     struct cli *cli;
-    uint64_t next; /* The next revision. */
+    uint64_t next; /* Revision of the next record to read. */
     int64_t left;  /* Records remaining under --limit; negative: no limit. */
 };
 
@@ -207,7 +207,7 @@ static void tail_record(void *arg, const struct lapse_audit_record *record)
         return;
     tail->left -= tail->left > 0;
     print_record(tail->cli, record);
-    fflush(tail->cli->out); /* A reader is waiting for it. */
+    fflush(tail->cli->out); /* Flush each record, because the user is following the log live. */
 }
 
 static void tail_head(void *arg, const struct lapse_signed_head *head)
@@ -363,7 +363,8 @@ static lapse_result expect_heads(const struct cli *cli, struct audit_verify *ver
     for (size_t i = 0; i < n && lapse_is_ok(result); i++) {
         struct expecting expecting = {verify, paths[i], 0};
         result = audit_file_read(paths[i], on_head_line, &expecting, error);
-        if (lapse_is_ok(result) && expecting.heads == 0) /* A file without a head must not count as a passed check. */
+        /* A file that contains no signed head must not count as a passed check. */
+        if (lapse_is_ok(result) && expecting.heads == 0)
             result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                                 "there is no signed head in %s; \"lapse audit head\" prints one", paths[i]);
     }
@@ -489,7 +490,7 @@ static int cmd_audit_verify(struct cli *cli)
     record_flags_free(&source);
     if (!lapse_is_ok(result)) {
         json_t *why = json_string(error.message);
-        if (why == NULL) /* The message quotes invalid UTF-8. */
+        if (why == NULL) /* The JSON string could not be created, because the message quotes invalid UTF-8. */
             why = json_string("the file is not valid text");
         if (error.code == LAPSE_DATA_LOSS && cli_output(cli) == CLI_JSON)
             output_json_line(cli->out, json_pack("{s:b, s:O}", "verified", false, "bad", why));

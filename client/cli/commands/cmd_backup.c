@@ -25,7 +25,8 @@
 #define NAME_FORMAT "lapse-%Y%m%dT%H%M%SZ.backup"
 #define NAME_SIZE sizeof "lapse-20260131T180000Z.backup"
 
-/* The file is synced after this many bytes, because one large sync would delay the log of a node on the same disk. */
+/* The file is synced whenever this many more bytes have been written, because one large sync would delay the log writes
+ * of a node on the same disk. */
 #define SYNC_BYTES (8u * 1024 * 1024)
 
 struct backup {
@@ -34,8 +35,8 @@ struct backup {
     int fd;
     uint64_t written, synced;
     uint32_t checksum;
-    struct lapse_backup_chunk whole; /* The backup's description, as in each chunk, without the data. */
-    struct lapse_error fault;        /* A local failure. */
+    struct lapse_backup_chunk whole; /* The backup's metadata, which each chunk repeats. It contains no data. */
+    struct lapse_error fault;        /* The error from writing the local file, if any. */
 };
 
 /* Fails with a code and message derived from errno. */
@@ -192,10 +193,11 @@ static lapse_result write_file(struct cli *cli, struct backup *backup, struct la
         if (lapse_is_ok(result))
             result = name_file(backup, error);
         if (!lapse_is_ok(result))
-            (void)unlink(backup->partial); /* After a rename, this file does not exist. */
+            /* Remove an incomplete file. After a successful rename, this path no longer exists. */
+            (void)unlink(backup->partial);
     }
     if (backup->fd >= 0)
-        (void)close(backup->fd); /* The file has been synced. */
+        (void)close(backup->fd); /* The file has been synced, so an error from close can be ignored. */
     return result;
 }
 

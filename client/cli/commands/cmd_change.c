@@ -136,7 +136,8 @@ static int request_send(struct cli *cli, const struct lapse_request_args *args)
     char request_id[LIMIT_REQUEST_ID + 1];
     if (!lapse_is_ok(lapse_request(cli->client, args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
-    (void)snprintf(request_id, sizeof request_id, "%s", cli_request_id()); /* Later calls replace it. */
+    /* Copy the request ID, because later calls replace it. */
+    (void)snprintf(request_id, sizeof request_id, "%s", cli_request_id());
     int code = cli_given(cli, "wait") ? wait_until_settled(cli, &done) : CLI_OK;
     output_mutation(cli, &done, request_id);
     lapse_mutation_free(&done);
@@ -150,8 +151,8 @@ static int cmd_request(struct cli *cli)
     int code = request_check(cli, &lists);
     if (code == CLI_OK) {
         request_fill(cli, &lists, &args);
-        /* Skip the check with --request-id, because a retry must return the first outcome regardless of later
-         * changes. */
+        /* Skip the check that the access is offered if --request-id is given, because a retry must return the first
+         * outcome regardless of later changes. */
         if (args.request_id == NULL)
             code = offers_check(cli, &(struct lapse_find_offer_args){args.resource, args.actions, args.n_actions});
     }
@@ -192,8 +193,8 @@ static int cmd_decide(struct cli *cli)
     return report_mutation(cli, result, &done, &error);
 }
 
-/* Drops a grant that the caller may not read, such as the grant of a locked user. A rejected call changes nothing, so
- * both calls are tried. */
+/* Gives up a grant that the caller may not read, such as the grant of a locked user. Its state is unknown, so both
+ * cancelling and completing it are tried; a rejected call changes nothing. */
 static lapse_result drop_unreadable(struct cli *cli, const struct lapse_end_args *args, struct lapse_mutation *done,
                                     struct lapse_error *error)
 {

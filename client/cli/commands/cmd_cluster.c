@@ -404,8 +404,8 @@ static int print_time(struct cli *cli)
     return CLI_OK;
 }
 
-/* Maximum difference from this machine's clock. Cluster time cannot go back, so a mistyped year could not be
- * corrected. */
+/* Maximum difference between a time that the operator enters and this machine's clock. Cluster time cannot go back, so
+ * a mistyped year could not be corrected. */
 #define TYPED_DIFFERS_MS (24ll * 3600 * 1000)
 
 static int64_t now_ms(void)

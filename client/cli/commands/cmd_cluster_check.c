@@ -12,7 +12,7 @@
 #include "client/cli/plan/plan.h"
 
 struct login_setting {
-    char port[16]; /* Includes the colon; "" if the node has no login port. */
+    char port[16]; /* The node's login port with a leading colon; "" if the node has no login port. */
     uint64_t node_id;
 };
 
@@ -28,8 +28,8 @@ static lapse_result read_login_setting(void *arg, const char *section, const cha
     return lapse_ok();
 }
 
-/* Checks the login ports in the plan. A node listens on all its addresses, so the host of its responding endpoint is
- * used. */
+/* Checks the login ports in the installation plan. A node listens on all its addresses, so the check uses the host at
+ * which that node has responded. */
 static void check_planned_logins(struct checkup *checkup, const char *directory)
 {
     char path[PATH_MAX], address[sizeof checkup->target];

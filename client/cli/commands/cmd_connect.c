@@ -60,9 +60,9 @@ static void write_conninfo(const char *resource, char out[CONNINFO_SIZE])
     memcpy(out + n, "'", 2);
 }
 
-/* Runs psql, with the relay as the default server in its environment. The relay then also sees a user or database given
- * after "--" or with \c, and can reject it. With the relay in the connection string, psql would ignore these values or
- * connect to a local server. */
+/* Runs psql, with the relay as the default server in its environment. A user or database given after "--" or with \c
+ * then also goes to the relay, which can reject it. If the relay were named in the connection string, psql would ignore
+ * these values or connect to a local server. */
 static int run_psql(struct connect *connect)
 {
     char conninfo[CONNINFO_SIZE], host[sizeof connect->directory + 8], user[LIMIT_ACTION + 8];

@@ -31,7 +31,8 @@ static int cmd_eligibility_put(struct cli *cli)
     struct lapse_change change;
     struct lapse_error error;
     for (size_t i = 0; i < n_resources && !cli_given(cli, "yes"); i++)
-        known_name_warn(cli, LAPSE_LOCK_RESOURCE, resources[i]); /* The resource may be added later. */
+        /* An unknown resource is only a warning, because the resource may be added later. */
+        known_name_warn(cli, LAPSE_LOCK_RESOURCE, resources[i]);
     lapse_result result = lapse_put_eligibility(cli->client, &args, cli->timeout_ms, &change, &error);
     cli_list_free(resources, n_resources);
     cli_list_free(actions, n_actions);

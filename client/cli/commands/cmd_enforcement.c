@@ -20,7 +20,7 @@ static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size
 {
     static const char *const titles[] = {"POINT", "RECEIPT", "WHEN", "NOTE"};
     struct output_table *table = output_table_new(4, titles);
-    /* The last receipt may be a little later than the caller's time. */
+    /* The time of the last receipt may be slightly later than the time that the caller passed. */
     for (size_t i = 0; i < n; i++)
         now_ms = receipts[i].time_ms > now_ms ? receipts[i].time_ms : now_ms;
     for (size_t i = 0; i < n; i++) {
@@ -110,7 +110,7 @@ struct following {
     bool shows;   /* Print each step on standard error. */
     bool matches; /* A filter selects the grants, and may match none. */
     bool nothing; /* The filter matched no grant. */
-    bool defers;  /* A final message with exposures is printed only after outcome_await. */
+    bool defers;  /* If true, a final progress message that has exposures is printed only after outcome_await. */
     struct lapse_revoke_progress deferred;
 };
 
@@ -173,7 +173,7 @@ static int finish_deferred(struct following *following, struct outcome *outcome)
     outcome_await(outcome, &progress->barrier);
     if (view->barrier.id != 0)
         progress->barrier = view->barrier;
-    /* A view lists the receipts that are not ENFORCED first. */
+    /* The barrier's view lists the receipts that are not ENFORCED before the ENFORCED ones. */
     progress->receipts = view->receipts;
     while (progress->n_receipts < view->n_receipts &&
            view->receipts[progress->n_receipts].level != LAPSE_RECEIPT_ENFORCED)

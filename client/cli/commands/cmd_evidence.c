@@ -31,7 +31,7 @@ struct timeline {
     struct unused *points; /* Collects the reports of enforcement points. */
 };
 
-/* Adds a record. The first record shows whether the history starts at revision 1. */
+/* Adds a record. The first record shows whether the audit history is available from revision 1. */
 static void add_record(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
     struct timeline *timeline = arg;
@@ -91,7 +91,8 @@ static void follow_exposure(void *arg, const struct lapse_audit_record *record)
     json_decref(event);
 }
 
-/* An exposure may concern many grants, so a node does not return its events with this grant's records either. */
+/* Adds the events of the grant's exposures. An exposure may concern many grants, so a node does not return its events
+ * with this grant's records. */
 static lapse_result add_exposures(struct timeline *timeline, struct evidence *streamed, uint64_t newest,
                                   struct lapse_error *error)
 {
@@ -165,7 +166,8 @@ static lapse_result read_cluster(struct timeline *timeline, struct lapse_error *
 /* Adds the revocation's progress, which a node keeps for a limited time. */
 static void add_barrier(struct timeline *timeline)
 {
-    /* A bulk revocation can be queried only by its ID, and an ancestor's revocation may be visible only through the grant. */
+    /* The barrier of a bulk revocation can be queried only by its ID. The barrier of an ancestor's revocation may be
+     * visible to the caller only through this grant's ID. */
     const struct lapse_get_barrier_args by_grant = {.grant_id = timeline->grant_id},
                                         by_id = {.barrier = evidence_barrier_id(timeline->evidence)};
     const struct audit_source *source = &timeline->source;
@@ -179,7 +181,8 @@ static void add_barrier(struct timeline *timeline)
     lapse_barrier_view_free(&view);
 }
 
-/* The first page is enough to show that the evidence is not complete. */
+/* Adds the grant's open exposures. The first page suffices, because one open exposure already shows that the evidence
+ * is incomplete. */
 static lapse_result add_open_exposures(struct timeline *timeline, struct lapse_error *error)
 {
     const struct lapse_list_exposures_args args = {.selector.grant_id = timeline->grant_id, .page_size = LIMIT_PAGE};
@@ -190,7 +193,8 @@ static lapse_result add_open_exposures(struct timeline *timeline, struct lapse_e
         evidence_set_open_exposures(timeline->evidence, list.exposures, list.n_exposures);
         lapse_exposure_list_free(&list);
     }
-    /* The cluster keeps a grant while an exposure lists it. Only operators and auditors may name a dropped grant. */
+    /* Only operators and auditors may query a grant that the cluster has dropped. The cluster keeps a grant while an
+     * exposure lists it, so a denial means that there is no exposure. */
     return result.code == LAPSE_PERMISSION_DENIED ? lapse_ok() : result;
 }
 

@@ -73,8 +73,8 @@ static int require_grant(struct cli *cli, const char *id)
     return is_task ? CLI_OK : cli_fail(&error);
 }
 
-/* Fails if the selector matches nothing and names an unknown grant or enforcement point, because an empty list would read
- * as evidence. Returns an exit code, and has printed the error. */
+/* Fails if the selector matches nothing and names an unknown grant or enforcement point, because an empty list would
+ * wrongly suggest that no access remains. Prints any error and returns an exit code. */
 static int require_known_names(struct cli *cli, const struct lapse_exposure_selector *selector)
 {
     struct exposure_ids list = {0};
@@ -202,7 +202,7 @@ static int attest_each(struct cli *cli, const struct exposure_ids *list, const s
             print_attestation(cli, args.id, done.revision, is_part);
             continue;
         }
-        /* It was resolved or replaced after the listing. The caller lists the exposures again. */
+        /* The exposure was resolved or replaced after it was listed. The caller lists the exposures again. */
         if (error.code == LAPSE_NOT_FOUND && cli->n_operands == 0)
             continue;
         const int failure = cli_fail(&error);

@@ -76,7 +76,7 @@ static int cmd_issuer_remove(struct cli *cli)
 {
     const struct lapse_remove_args args = {
         .request_id = cli_text(cli, "request-id"), .name = cli->operands[0], .reason = cli_text(cli, "reason")};
-    char prefix[LIMIT_POLICY + 2]; /* Prefix of its accounts' names. */
+    char prefix[LIMIT_POLICY + 2]; /* Prefix of the names of this issuer's accounts. */
     const struct lapse_list_objects_args accounts = {
         .page_size = LIMIT_PAGE, .page_token = cli->page_token, .prefix = prefix};
     struct lapse_change done;

@@ -1,5 +1,5 @@
-/* lapse lifecycle show, set, confirm and dismiss. A change that would affect too many people is held for an
- * operator. */
+/* lapse lifecycle show, set, confirm and dismiss. An automatic revocation that would affect too many people waits for
+ * an operator's confirmation. */
 #include <inttypes.h>
 
 #include "base/duration.h"

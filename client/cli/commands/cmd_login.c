@@ -18,7 +18,7 @@
 struct ending {
     struct cli *cli;
     unsigned n;
-    uint64_t *barriers; /* One for each of the `n` logins. */
+    uint64_t *barriers; /* The barrier ID of each of the `n` logins. */
 };
 
 static lapse_result end_login(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -53,7 +53,9 @@ static int log_out_issuer(struct cli *cli)
         free(ending.barriers);
         return cli_fail(&error);
     }
-    if (ending.n == 0) { /* Without a barrier, nothing shows that the sessions of earlier logins are closed. */
+    /* If no login was ended, there is no barrier, and thus no evidence that the sessions of earlier logins are
+     * closed. */
+    if (ending.n == 0) {
         (void)lapse_fail(&error, LAPSE_NOT_FOUND,
                          "issuer %s has no logins; `lapse exposures` lists the sessions that may still be open",
                          cli_text(cli, "issuer"));

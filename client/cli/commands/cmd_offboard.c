@@ -18,7 +18,7 @@
 
 struct evidence {
     struct cli *cli;
-    char subject[CLI_TARGET_SIZE]; /* In canonical form, as in the lock's name. */
+    char subject[CLI_TARGET_SIZE]; /* The offboarded subject in canonical form, as in the lock's name. */
     uint64_t bulk_revocation_id;   /* Revision of BULK_REVOCATION_STARTED. */
     char by[LIMIT_PRINCIPAL + 1];
     uint64_t revoked, cancelled;

@@ -1,8 +1,9 @@
-/* lapse cluster open: opens a restored cluster to all users. The operator first sees which grants would be active, and
- * confirms that the old nodes are stopped. The cluster then waits until their last leases to enforcement points have
- * expired.
+/* lapse cluster open: opens a restored cluster to all users.
  *
- * Given an export that is newer than the backup, the command first repeats the later removals (after_backup.h). */
+ * The operator first sees which grants would be active, and confirms that the old nodes are stopped. The cluster then
+ * waits until the last leases that the old nodes gave to enforcement points have expired. Given an audit export that is
+ * newer than the backup, the command first repeats the revocations and removals made since the backup
+ * (after_backup.h). */
 #include <inttypes.h>
 #include <string.h>
 

@@ -69,7 +69,8 @@ static lapse_result init_plan(const struct cli *cli, struct plan *plan, struct l
     return lapse_is_ok(result) ? plan_set(plan, "domain", domain == NULL ? dot + 1 : domain, error) : result;
 }
 
-/* Updates an existing plan. The command that created it may be repeated, but other hosts require --add or --replace. */
+/* Updates an existing plan. The command that created the plan may be repeated unchanged, but changing its hosts
+ * requires --add or --replace. */
 static lapse_result update_plan(const struct cli *cli, struct plan *plan, struct lapse_error *error)
 {
     const char *dir = cli_text(cli, "out"), *name = cli_text(cli, "name"), *domain = cli_text(cli, "domain");

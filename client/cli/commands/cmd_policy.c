@@ -85,7 +85,8 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
         result = policy_warn_unmatched(cli, policy, error);
     if (!lapse_is_ok(result))
         return result;
-    /* If another version is expected, send the policy anyway, so that the cluster rejects it. */
+    /* If the user expects a version other than the applied one, send even an unchanged policy, so that the cluster
+     * rejects it. */
     if (cli_given(cli, "dry-run") || (what == APPLY_SAME && (expected == 0 || expected == version))) {
         print_result(cli, name, cli_given(cli, "dry-run") ? would[what] : did[what], version);
         if (!cli_given(cli, "dry-run"))
@@ -95,7 +96,8 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     result = send_policy(cli, policy, &change, error);
     if (!lapse_is_ok(result))
         return result;
-    /* If the version revokes grants, the response has the revision of that revocation, which is the next one. */
+    /* If the new version revokes grants, the response has the revision of that revocation. The policy's version is the
+     * preceding revision. */
     print_result(cli, name, did[what], change.revision - (change.barrier.id != 0));
     if (change.barrier.id != 0)
         *code = outcome_worst(*code, outcome_of_barrier(cli, change.barrier.id));
@@ -136,7 +138,9 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
 {
     const struct lapse_policy *policy = item;
     char applied[96] = "at cluster creation";
-    if (policy->applied_ms > 1) /* A cluster's first entry is written before it has a cluster time. */
+    /* The cluster's first log entry is written before cluster time exists, so a policy from that entry has no real
+     * time. */
+    if (policy->applied_ms > 1)
         value_format_time(policy->applied_ms, now_ms, applied, sizeof applied);
     output_table_strings(table, policy->name, NULL);
     output_table_cell(table, "%" PRIu64, policy->version);

@@ -134,7 +134,7 @@ struct comparison {
     uint64_t grants, affected;
     struct output_table *table;
     json_t *list;
-    json_t *losses; /* The requests that all files together no longer allow. */
+    json_t *losses; /* The requests that are allowed now, but would be denied after applying all the files. */
 };
 
 static void affected_add(struct comparison *comparison, const struct lapse_grant *grant, enum policy_effect effect)

@@ -38,7 +38,7 @@ static lapse_result add_profile(struct cli *cli, struct lapse_error *error)
     return profiles_add(&cli->profiles, &profile, error);
 }
 
-/* Runs `lapse whoami` with the new settings, which tests all four. */
+/* Runs `lapse whoami` with the new profile, which tests its endpoints, CA file, certificate and key. */
 static int test_profile(struct cli *cli)
 {
     int code = cli_connect(cli);
@@ -138,7 +138,7 @@ static int list_profiles(struct cli *cli)
     return CLI_OK;
 }
 
-/* Runs all `lapse profile` commands. While one changes the file, the others wait. */
+/* Runs any `lapse profile` command. While one command changes the profiles file, other commands that change it wait. */
 static int cmd_profile(struct cli *cli)
 {
     const bool lists = cli->command == &command_profile_list;

@@ -24,7 +24,8 @@ static int cmd_get(struct cli *cli)
     if (!lapse_is_ok(lapse_get(cli->client, &args, cli->timeout_ms, &view, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_message_plain(cli->out, &schema_grant_view, &view); /* For scripts. */
+        /* Print 64-bit integers as numbers, which scripts can use directly. */
+        output_json_message_plain(cli->out, &schema_grant_view, &view);
     else if (cli_output(cli) == CLI_ID)
         fprintf(cli->out, "%s\n", view.grant.id);
     else
@@ -160,7 +161,7 @@ static lapse_result read_token(const char *path, uint8_t sha256[32], struct laps
     FILE *file = standard ? stdin : fopen(path, "re");
     if (file == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", path, strerror(errno));
-    setvbuf(file, NULL, _IONBF, 0); /* Leave no copy in a stdio buffer. */
+    setvbuf(file, NULL, _IONBF, 0); /* Disable buffering, so that no copy of the token remains in a stdio buffer. */
     if (fgets(line, sizeof line, file) == NULL)
         line[0] = '\0';
     if (!standard)

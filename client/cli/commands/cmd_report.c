@@ -81,8 +81,8 @@ static void add_unverified(void *arg, const struct lapse_audit_record *record)
 
 static const struct lapse_audit_callbacks callbacks = {add_unverified, NULL};
 
-/* Reads the required event types. Current roles, locks and similar state may come from a record of any age. All other
- * records about the period are no older than the maximum duration of a grant. */
+/* Reads the event types that the report needs. Current roles, locks and similar state may come from a record of any
+ * age. All other relevant records precede the period by at most the maximum duration of a grant. */
 static lapse_result read_types(struct reporting *reporting, uint64_t last, struct lapse_error *error)
 {
     static const enum lapse_event_type types[] = {

@@ -16,7 +16,7 @@
 
 #define ID_SIZE 27
 
-/* A grant's active period. It owns the span's strings. */
+/* The period in which a grant was active. This struct owns the strings of `span`. */
 struct held_span {
     char id[ID_SIZE];
     bool ended;

@@ -143,7 +143,7 @@ struct check {
     const char *sender;
     char issuer[LIMIT_POLICY + 1];
     json_t *leavers; /* Maps an ID to the leaver's state. */
-    json_t *users;   /* Maps an externalId to whether all users with it are active. */
+    json_t *users;   /* Maps an externalId to whether all users with that externalId are active. */
     json_t *names;   /* Maps a lower-case userName, with and without its domain, to the externalId. */
     json_t *findings;
     uint32_t accounts, matched, other_ids;

@@ -90,7 +90,7 @@ static void print_exposure(FILE *out, const struct lapse_event *event)
     json_decref(json);
 }
 
-/* Prints the subject of an event that is not about a grant. */
+/* Prints the object that an event concerns, if that object is not a grant. */
 static void print_object(FILE *out, const struct lapse_event *event)
 {
     char words[1100];

@@ -152,7 +152,7 @@ static lapse_result find_without_beginnings(struct access_query *access_query, s
     lapse_audit_head_free(&newest);
     filter.types = ends;
     filter.n_types = ARRAY_LEN(ends);
-    /* Nodes reject a period whose records they have only in part. */
+    /* Nodes reject a query for a period if they no longer have all its records. */
     if (access_query->period.from_ms > access_query->records.first_ms)
         filter.from_ms = access_query->period.from_ms;
     return read_types(access_query, &filter, access_query->records.first, error);
@@ -248,7 +248,8 @@ static lapse_result query_all(struct access_query *access_query, struct lapse_er
     record_flags_free(&source);
     access_query->records.cluster = verdict->cluster;
     access_query->records.proof = access_query->proof.text;
-    /* A later signature of the last record shows that there was no newer one until then. */
+    /* If the last record was signed later than it was written, no newer record existed until the time of that
+     * signature. */
     if (verdict->signed_to == verdict->last && verdict->signed_ms > access_query->records.until_ms)
         access_query->records.until_ms = verdict->signed_ms;
     return result;

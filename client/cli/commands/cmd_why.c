@@ -28,7 +28,7 @@
 struct asked {
     struct inquiry *inquiry;
     struct lapse_client *client;
-    struct lapse_explanation answer; /* Its node_id is 0 if there is no response. */
+    struct lapse_explanation answer; /* The node's response; its node_id is 0 if there was none. */
     struct lapse_error error;
 };
 
@@ -85,7 +85,7 @@ static const struct lapse_explanation *response_of(const struct inquiry *inquiry
     return NULL;
 }
 
-/* Returns the number of calls that are complete, without second responses of the same node. */
+/* Returns the number of completed calls. A node that responds at several endpoints counts once. */
 static size_t count_nodes_done(const struct inquiry *inquiry)
 {
     size_t n = inquiry->n_done;
@@ -94,7 +94,7 @@ static size_t count_nodes_done(const struct inquiry *inquiry)
     return n;
 }
 
-/* Queries the seeds, and the members that are not among them. */
+/* Queries the configured endpoints, and the members that are not among them. */
 static lapse_result query_all_nodes(struct cli *cli, struct inquiry *inquiry, const struct lapse_explain_args *args,
                                     struct lapse_error *error)
 {
@@ -127,7 +127,7 @@ static lapse_result query_all_nodes(struct cli *cli, struct inquiry *inquiry, co
 struct told {
     const struct lapse_refusal *refusal;
     uint64_t node_id;
-    int64_t distance_ms; /* Distance to the time given by --at. */
+    int64_t distance_ms; /* Difference between the time of this denial and the time given by --at. */
 };
 
 static int by_distance(const void *a, const void *b)

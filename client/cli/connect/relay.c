@@ -17,7 +17,8 @@
  * slots. */
 #define TIMEOUT_SCAN_MS 5000
 #define OPENING_MS 60000
-/* A user may read the first page of a result, and leave the rest unread overnight. */
+/* How long a client may leave its data unread. A user may read the first page of a result, and leave the rest
+ * overnight. */
 #define STALL_MS (24u * 3600 * 1000)
 
 struct relay {

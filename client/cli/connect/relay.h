@@ -12,7 +12,8 @@
 #include "net/tls/tls.h"
 
 struct relay_options {
-    struct tls_files files; /* Read for each connection, because they may have been renewed. */
+    /* The certificate files. They are read for each connection, because they may have been renewed. */
+    struct tls_files files;
     /* Proxies with "postgresql://" addresses. The first proxy that responds is used. It must present a certificate of
      * its principal. */
     const struct lapse_point_address *proxies;
@@ -20,7 +21,8 @@ struct relay_options {
     const char *action, *resource;
     const char *directory; /* Directory of the Unix socket, which is named as libpq expects for port 5432. */
     uint16_t port;         /* Loopback port, used if `directory` is NULL; 0: any port. */
-    const char *password;  /* Required from every client. If NULL, any process that can open the socket is admitted. */
+    /* The password that every client must send. If NULL, any process that can open the socket is admitted. */
+    const char *password;
 };
 
 struct relay;

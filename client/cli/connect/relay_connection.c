@@ -12,11 +12,11 @@
 
 #define SCHEME "postgresql://"
 #define PASSWORD_REQUEST 3u /* AuthenticationCleartextPassword */
-/* Timeout of a connection to a proxy. A server may leave its input unread while a statement waits for a lock. The
- * kernel also detects a dead peer within this time. */
+/* Timeout of a stalled connection to a proxy. It is long, because a server may leave its input unread while a statement
+ * waits for a lock. The kernel also detects a dead peer within this time. */
 #define PROXY_TIMEOUT_MS (15u * 60 * 1000)
-/* How long a proxy's denial is retried. The cluster has confirmed the access, so the proxy will receive the grant
- * shortly. */
+/* How long the relay retries after a proxy has denied the connection. The cluster has confirmed the access, so the
+ * proxy will receive the grant shortly. */
 #define BEHIND_MS 5000
 #define RETRY_INTERVAL_MS 100
 
@@ -136,7 +136,7 @@ static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
         free_if_closed(connection);
     } else if (connection->state == RELAY_BEHIND) {
         (void)uv_timer_start(&connection->shared->again, on_retry, RETRY_INTERVAL_MS,
-                             0); /* Fails while the relay stops. */
+                             0); /* This call fails while the relay is stopping. */
     } else if (connection->proxy_responded || why->code == LAPSE_OK) {
         stream_close(connection->client, NULL);
     } else if (!connection->is_cancel && ++connection->tried < connection->shared->options->n_proxies) {
@@ -312,7 +312,8 @@ static void on_client_data(struct stream *client, struct slice bytes)
         uint32_t len = client_input.len < PG_HEADER_BYTES ? 0 : pg_number(client_input.data + 1);
         if (client_input.len >= PG_HEADER_BYTES && !(len >= 4 && len < PG_OPENING_MAX && client_input.len < 1 + len)) {
             bool right = client_input.data[0] == 'p' && client_input.len == 1 + len &&
-                         is_password(connection, slice_of(client_input.data + PG_HEADER_BYTES, client_input.len - PG_HEADER_BYTES));
+                         is_password(connection,
+                                     slice_of(client_input.data + PG_HEADER_BYTES, client_input.len - PG_HEADER_BYTES));
             OPENSSL_cleanse(connection->client_input.data, connection->client_input.len);
             buf_clear(&connection->client_input);
             if (right)

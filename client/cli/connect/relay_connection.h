@@ -20,7 +20,8 @@ struct relay_shared {
     const struct relay_options *options;
     uv_loop_t *loop;
     char account[LIMIT_PRINCIPAL + 1]; /* Name of the local user account that runs the relay. */
-    uv_timer_t again;                  /* Reconnects the connections in RELAY_BEHIND. */
+    /* Timer that retries the connections in RELAY_BEHIND, whose proxy had not received the grant yet. */
+    uv_timer_t again;
     /* Index of the proxy that responded last. A cancel request must reach the proxy that has the session. */
     size_t first;
 };
@@ -31,11 +32,12 @@ struct relay_connection {
     struct stream *client, *proxy; /* NULL if closed or not yet connected. */
     enum relay_state state;
     bool is_cancel;
-    bool proxy_responded;           /* The proxy has sent data, so it has accepted the connection. */
+    bool proxy_responded; /* The proxy has sent data, so it has accepted the connection. */
     size_t at, tried;     /* Index of the current proxy; number of proxies that have failed. */
-    uint64_t started_ms;  /* uv_now at accept, and later at the first attempt to reach a proxy. */
-    struct buf client_input;      /* Bytes from the client that have not been parsed yet. */
-    struct buf beginning; /* The first message to send to the proxy. */
+    /* The loop time (uv_now) when the client was accepted. It is reset at the first attempt to reach a proxy. */
+    uint64_t started_ms;
+    struct buf client_input;                           /* Bytes from the client that have not been parsed yet. */
+    struct buf beginning;                              /* The first message to send to the proxy. */
     char refusal[LIMIT_RESOURCE + LIMIT_ACTION + 256]; /* Error for a client that names another user, or "". */
 };
 

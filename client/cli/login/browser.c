@@ -22,7 +22,7 @@
 
 struct browser {
     int fd;        /* The listening socket; -1 once the HTTP daemon owns it. */
-    bool is_other; /* The registered port was in use, so another port was chosen. */
+    bool is_other; /* The port that is registered with the issuers was in use, so another port was chosen. */
     char redirect_uri[40];
     struct MHD_Daemon *daemon;
     char *state, *url;
@@ -35,7 +35,8 @@ struct page {
     const char *title, *html;
 };
 
-/* The browser returns before the cluster is contacted, so only the terminal shows the result of the login. */
+/* The page for the browser after the redirect. It is sent before the cluster is contacted, so only the terminal shows
+ * the result of the login. */
 static const struct page page_done = {
     "Go back to the terminal",
     "Your identity provider has authenticated you. <code>lapse login</code> now completes the login."};
@@ -70,8 +71,8 @@ static enum MHD_Result send_page(struct MHD_Connection *connection, unsigned sta
     return queued;
 }
 
-/* Redirects only a browser of the same user. Otherwise another user could read the issuer's URL here, and log in
- * first. */
+/* Redirects the browser to the issuer, but only if it runs as the same local user. Otherwise another user could read
+ * the issuer's URL here, and log in first. */
 static enum MHD_Result send_to_issuer(const struct browser *browser, struct MHD_Connection *connection)
 {
     const struct local_http_caller caller = {
@@ -83,7 +84,8 @@ static enum MHD_Result send_to_issuer(const struct browser *browser, struct MHD_
     return send_page(connection, MHD_HTTP_FOUND, NULL, browser->url);
 }
 
-/* Handles a request. Any page can send a browser here, but only the issuer has `state`. The first response is used. */
+/* Handles a request. Any web page can send a browser here, so only the first request with the `state` value that was
+ * given to the issuer is accepted. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **seen)
 {

@@ -36,7 +36,7 @@
 #include "net/tls/certificate.h"
 
 #define URL_MAX 8192
-#define SLOWER_MS 5000 /* RFC 8628, section 3.5 */
+#define SLOWER_MS 5000 /* Increase of the polling interval after a "slow_down" response (RFC 8628, section 3.5). */
 #define SECRET_SIZE BASE64_SIZE(SHA256_BYTES)
 /* Interval at which the renewal thread checks whether the certificate is due. It backs off after each failure. */
 #define CHECK_INTERVAL_MS 1000
@@ -44,21 +44,25 @@
 #define TOKEN_LOST "the provider rejected the refresh token after a renewal was interrupted; log in again (lapse login)"
 
 struct login_attempt {
-    struct login_options options; /* Its strings are in `strings`; those of the login port are in `port`. */
+    /* A copy of the options. Their strings are stored in `strings`, except those for the login port, which are in
+     * `port`. */
+    struct login_options options;
     struct login_port port;
     struct arena strings;
     int lock; /* Locks the directory during a workload's login; 0: not locked. */
     EVP_PKEY *key;
-    bool is_issuer_implied; /* The cluster selects the issuer by the token. `issuer` is the fallback, or NULL. */
-    bool has_old_key;       /* The token has been presented with this key before, or may have been. */
-    bool is_key_kept;       /* The key is in key.pem, not in key.new.pem. */
-    const char *usual;      /* Issuer of the previous login, or NULL if unknown. */
+    /* The cluster selects the issuer by the token. `issuer` is then the choice for a token that matches several
+     * issuers, or NULL. */
+    bool is_issuer_implied;
+    bool has_old_key;  /* The token has been presented with this key before, or may have been. */
+    bool is_key_kept;  /* The key is in key.pem, not in key.new.pem. */
+    const char *usual; /* Issuer of the previous login in this directory, or NULL if unknown. */
     /* Parameters of the redirect in a browser login. */
     const char *redirect_uri;
     char state[SECRET_SIZE], verifier[SECRET_SIZE];
     struct buf url;
     json_t *described; /* The cluster's DescribeLoginResponse. */
-    json_t *issuer;    /* Points into `described`. */
+    json_t *issuer;    /* The chosen issuer; points into `described`. */
     json_t *answer;    /* The LogInResponse. */
 };
 
@@ -229,9 +233,9 @@ static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_er
 }
 
 /* Loads the key with which a workload's token may already have been used, because a token is valid for one key only. A
- * restarted container presents the same token, so it needs the same key. That key is from its login, or from an attempt
- * without a response, in which the cluster may have consumed the token. Containers that share the directory log in
- * sequentially. */
+ * restarted container presents the same token, so it needs the same key. That key comes from the container's previous
+ * login, or from an attempt that got no response, in which the cluster may have consumed the token. Containers that
+ * share the directory log in sequentially. */
 static void find_old_key(struct login_attempt *attempt)
 {
     const char *directory = attempt->options.directory;
@@ -460,7 +464,8 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
     char fresh[LOGIN_PATH_SIZE], path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
     if (token != NULL)
         hash_secret(token, shown);
-    (void)unlink(login_file(directory, LOGIN_MEMBERS_FILE, path)); /* This may be another cluster. */
+    /* Remove the stored membership, because the new login may be for another cluster. */
+    (void)unlink(login_file(directory, LOGIN_MEMBERS_FILE, path));
     lapse_result result =
         write_login_file(directory, "authorities.pem", text_of(attempt->described, "ca_certificates"), error);
     if (lapse_is_ok(result))
@@ -574,7 +579,8 @@ bool login_is_signer_removed(const char *directory)
 {
     char path[LOGIN_PATH_SIZE];
     struct membership membership;
-    /* A membership that is older than the certificate may lack a signer that has just joined. */
+    /* A membership file that is older than the certificate may lack the node that signed it, if that node has just
+     * joined. */
     if (modified_ns(directory, LOGIN_MEMBERS_FILE) < modified_ns(directory, "certificate.pem"))
         return false;
     membership_load(login_file(directory, LOGIN_MEMBERS_FILE, path), &membership);
@@ -691,7 +697,8 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
             (void)close(lock);
         return result;
     }
-    if (!is_fresh(directory)) { /* No other command has renewed it in the meantime. */
+    /* Check again, because another command may have renewed the certificate in the meantime. */
+    if (!is_fresh(directory)) {
         json_t *state = json_load_file(login_file(directory, "login.json", path), 0, NULL);
         result = state == NULL ? lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in; run: lapse login")
                                : renew_certificate(directory, state, error);

@@ -26,29 +26,33 @@
 /* Identifies the new login. It is passed to the `announce` callback before the user authenticates. */
 struct login_announced {
     const char *endpoints, *ca_certificates; /* The cluster's endpoints, and its CA certificates in PEM. */
-    const uint8_t *key;                  /* SHA-256 of the new public key, 32 bytes. */
+    const uint8_t *key;                      /* SHA-256 of the new public key, 32 bytes. */
 };
 typedef lapse_result (*login_announce)(void *arg, const struct login_announced *announced, struct lapse_error *error);
 
 struct login_options {
-    const char *address;     /* Address of the login port, or several separated by commas. */
-    const char *ca_file;     /* CA certificates to trust for `address`; NULL: the system's. */
-    const json_t *nodes;     /* From login_copy_nodes. NULL: use what the previous login in `directory` learned. */
-    const char *issuer;      /* NULL: the only suitable issuer, or that of the previous login. */
-    const char *token;       /* A workload's identity token; NULL for a person. */
-    uint16_t port;           /* Port for the browser's redirect; 0: the registered port, or any free port. */
-    bool device;             /* Use a device code instead of a browser on this machine. */
-    bool again;              /* Authenticate again, even if the issuer has a session. */
-    const char *by;          /* Authentication method, as the issuer names it (acr); NULL: any. */
-    const char *directory;   /* Created if missing. An existing login in it is replaced. */
-    login_announce announce; /* May be NULL. */
+    const char *address; /* Address of the login port, or several separated by commas. */
+    const char *ca_file; /* CA certificates to trust for `address`; NULL: the system's. */
+    /* The known login addresses of the nodes, from login_copy_nodes. With NULL, those of the previous login in
+     * `directory` are used. */
+    const json_t *nodes;
+    /* Name of the issuer. NULL selects the only suitable issuer, or the issuer of the previous login. */
+    const char *issuer;
+    const char *token; /* A workload's identity token; NULL for a person. */
+    uint16_t port;     /* Port for the browser's redirect; 0: the registered port, or any free port. */
+    bool device;       /* Use a device code instead of a browser on this machine. */
+    bool again;        /* Authenticate again, even if the issuer has a session. */
+    const char *by;    /* Authentication method, as the issuer names it (acr); NULL: any. */
+    /* The login's directory, which is created if it is missing. An existing login in it is replaced. */
+    const char *directory;
+    login_announce announce; /* Called with the new login's key before the user authenticates; may be NULL. */
     void *arg;
 };
 
 struct login_done {
     char endpoints[512];
     char subject[257];
-    char groups[1024]; /* Separated by spaces. */
+    char groups[1024]; /* The user's groups, separated by spaces. */
     int64_t until_ms;
     uint32_t groups_omitted;
 };
@@ -74,7 +78,8 @@ lapse_result login_open(const struct login_options *options, const char *redirec
 const char *login_url(const struct login_attempt *attempt);
 /* Returns the `state` parameter of that URL. */
 const char *login_state(const struct login_attempt *attempt);
-/* Returns what the attempt has learned about the nodes, for login_options.nodes. The caller releases it. */
+/* Returns the information about the nodes that the attempt has received, for login_options.nodes. The caller releases
+ * it. */
 json_t *login_copy_nodes(const struct login_attempt *attempt);
 /* Returns whether the issuer's response with `state` belongs to this attempt. */
 bool login_has_state(const struct login_attempt *attempt, const char *state);

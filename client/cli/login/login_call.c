@@ -18,9 +18,10 @@
 #include "net/http_client.h"
 #include "net/tls/certificate.h"
 
-/* Delay before the next address is probed in addition (RFC 8305, section 5). */
+/* Delay before a health check of the next address starts in parallel (RFC 8305, section 5). */
 #define STAGGER_MS 250
-/* The same delay after a node that did not respond to a request. Only that node has the result. */
+/* Delay before the next address is tried, if the current node received an earlier request and did not respond. It is
+ * long, because only that node has the request's result. */
 #define UNANSWERED_STAGGER_MS 3000
 #define RETRY_MS 500
 #define POLL_MS 50
@@ -29,7 +30,7 @@
 
 #define SET(probe, option, value) CHECK(curl_easy_setopt((probe)->client.curl, option, value) == CURLE_OK)
 
-/* The connection to one target. */
+/* The connection to one login address, which is first used for a health check. */
 struct probe {
     struct selection *selection;
     const struct login_target *target;
@@ -41,7 +42,7 @@ struct probe {
     bool is_sent;      /* The current request was sent. */
     bool is_untrusted;
     bool is_removed;  /* The server has presented the certificate of a removed node. */
-    int64_t retry_ms; /* Boot time at which a node without a quorum is probed again; 0: never. */
+    int64_t retry_ms; /* Time on the boot clock at which a node without a quorum is checked again; 0 means never. */
     struct lapse_error error;
 };
 
@@ -55,9 +56,9 @@ struct selection {
     struct login_target targets[LIMIT_LOGIN_TARGETS];
     struct probe probes[LIMIT_LOGIN_TARGETS];
     size_t n_targets, n_started, n_failed;
-    int64_t next_ms; /* Boot time at which the next target is probed. */
+    int64_t next_ms; /* Time on the boot clock at which the next address is checked. */
     struct probe *winner;
-    json_t *description; /* The winner's DescribeLoginResponse. */
+    json_t *description; /* The DescribeLoginResponse of the first healthy node. */
 };
 
 static const char *get_string(const json_t *object, const char *name)
@@ -192,7 +193,7 @@ static lapse_result finish_request(struct probe *probe, CURLcode code, json_t **
 
 /* --- finding a healthy node --------------------------------------------------------------------------------------- */
 
-/* Runs the requests in flight. Returns the probe of a completed request, or NULL after at most POLL_MS. */
+/* Runs the requests in flight. Returns the connection whose request has completed, or NULL after at most POLL_MS. */
 static struct probe *poll_requests(struct selection *selection, CURLcode *code)
 {
     int n;
@@ -260,7 +261,7 @@ static void start_next_probe(struct selection *selection)
     start_probe(probe, probe->target->is_learned);
 }
 
-/* Returns the name of a target in messages: its IP address only if the address has several. */
+/* Returns the name of a target for messages. It includes the IP address only if the host name has several. */
 static const char *name_target(const struct selection *selection, const struct login_target *target)
 {
     for (const struct login_target *other = selection->targets; other < selection->targets + selection->n_targets;
@@ -283,7 +284,7 @@ static lapse_result report_failures(const struct selection *selection, struct la
         needs_trust = needs_trust || (probe->is_untrusted && !probe->target->is_learned);
         if (!is_last && strcmp(reason, probe[1].error.message) == 0)
             len += (size_t)snprintf(list + len, sizeof list - len, "%s, ", name);
-        else /* A node's message continues with advice after a colon. */
+        else /* Omit the advice that follows the colon in a node's message. */
             len += (size_t)snprintf(list + len, sizeof list - len, "%s: %.*s%s", name, (int)strcspn(reason, ":"),
                                     reason, is_last ? "" : "; ");
     }
@@ -292,7 +293,7 @@ static lapse_result report_failures(const struct selection *selection, struct la
                                   : "Check the address and your network, or contact an operator");
 }
 
-/* Stores what the winner reported about the nodes. The winner is probed first next time. */
+/* Stores what the selected node reported about the cluster's nodes. The selected node is tried first next time. */
 static void remember_nodes(const struct selection *selection)
 {
     const json_t *description = selection->description;
@@ -318,7 +319,7 @@ static void start_due_probes(struct selection *selection)
     }
 }
 
-/* Sets selection->winner, and cancels the other probes. */
+/* Sets selection->winner to the first healthy node, and cancels the checks of the other nodes. */
 static lapse_result select_node(struct selection *selection, struct lapse_error *error)
 {
     int64_t retry_until_ms = selection->port->waits_for_quorum ? clock_boot_ms() + LIMIT_LOGIN_ELECTION_MS : 0;
@@ -363,7 +364,7 @@ lapse_result login_describe(struct login_port *port, json_t **response, struct l
 
 /* --- sending a request -------------------------------------------------------------------------------------------- */
 
-/* Sends the request to the winner. Sets `*has_response` if an HTTP response arrived. */
+/* Sends the request to the selected node. Sets `*has_response` if an HTTP response arrived. */
 static lapse_result send_request(struct selection *selection, const struct login_request *request, json_t **response,
                                  bool *has_response, struct lapse_error *error)
 {

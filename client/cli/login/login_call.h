@@ -17,18 +17,18 @@ struct login_port {
     const char *address;   /* "login.example.com", "HOST:PORT", or several of these separated by commas. */
     const char *ca_file;   /* CA certificates to trust for `address`; NULL: the system's. */
     const char *directory; /* The login's directory, whose stored membership lists the removed nodes; may be NULL. */
-    /* What earlier calls learned about the nodes, or NULL. Each successful probe replaces it. The caller may store it
-     * for later calls, and releases it. */
+    /* The information about the nodes that earlier calls have received, or NULL. Each successful health check replaces
+     * it. The caller may store it for later calls, and releases it. */
     json_t *nodes;
     /* Set when a node received a request and did not respond, so that the outcome is unknown. That node gets more time
-     * to respond to the next probe. */
+     * to respond to the next health check. */
     bool is_unanswered;
-    bool waits_for_quorum; /* Probe a node without a quorum again, for up to LIMIT_LOGIN_ELECTION_MS. */
+    bool waits_for_quorum; /* If true, a node without a quorum is checked again, for up to LIMIT_LOGIN_ELECTION_MS. */
 };
 
 struct login_request {
     const char *method;
-    json_t *body;       /* Released by login_call. */
+    json_t *body;       /* The request's body, which login_call releases. */
     bool is_single_use; /* The body holds a code that the provider accepts once, so it is never sent twice. */
     /* Called before each time that the request is sent; may be NULL. It may change the body. A failure aborts the call. */
     lapse_result (*before_send)(void *arg, json_t *body, struct lapse_error *error);

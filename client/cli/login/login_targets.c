@@ -5,10 +5,11 @@
 
 #include "net/resolver.h"
 
-/* The same port as in dist/lapsed.conf. */
+/* The default login port, as in dist/lapsed.conf. */
 #define DEFAULT_PORT ":7403"
 #define SEPARATORS ", "
-/* Time to wait for DNS when there are other names to try. libcurl resolves a slower name while they are tried. */
+/* Time to wait for a DNS lookup when there are other names to try. If the lookup takes longer, libcurl resolves that
+ * name while the other names are tried. */
 #define RESOLVE_MS 50
 
 struct target_list {

@@ -154,7 +154,7 @@ lapse_result plan_set(struct plan *plan, const char *key, const char *value, str
 {
     const struct {
         const char *key;
-        const struct form *form; /* NULL for a list. */
+        const struct form *form; /* The syntax of the key's value; NULL if the value is a list. */
         size_t offset, size;
     } keys[] = {
 #define KEY(member, form) {#member, form, SETTING_MEMBER(struct plan, member)}

@@ -15,7 +15,8 @@
 
 #define PLAN_HOST_SIZE 128
 #define PLAN_NAME_SIZE 41
-/* Short enough that a name with "_write" or "-db" fits a PostgreSQL role name and a certificate's common name. */
+/* Buffer size for a name in the plan. It is small enough that a name with the suffix "_write" or "-db" fits a
+ * PostgreSQL role name and a certificate's common name. */
 #define PLAN_DATABASE_SIZE 58
 /* The default ports. A node also uses the next three ports, for peers, HTTP and logins. */
 #define PLAN_NODE_PORT 7400
@@ -25,7 +26,7 @@
 
 struct plan_machines {
     struct plan_machine {
-        uint32_t id;               /* Set for nodes only. */
+        uint32_t id;               /* The node ID; 0 for a machine that is not a node. */
         char host[PLAN_HOST_SIZE]; /* An IPv6 address has no brackets. */
         uint16_t port;             /* A node's client port, or the port of a database server. */
         char database[PLAN_DATABASE_SIZE];

@@ -44,8 +44,8 @@ static const struct yaml_key eligibility_keys[] = {
     {"reason", NULL, YAML_STRING, AT(reason), .required = true},
     {"until", NULL, YAML_STRING, AT(until), .required = true},
     {.name = NULL}};
-/* Keys of a file with lists. The last two never occur in such a file; they are listed as suggestions for a mistyped
- * key. */
+/* Keys of a file that contains lists. The last two keys are never valid there; they are listed only as suggestions for
+ * a mistyped key. */
 static const struct yaml_key file_keys[] = {
     {"domains", NULL, YAML_OWN}, {"eligibility", NULL, YAML_OWN}, {"roles", NULL, YAML_OWN},
     {"policy", NULL, YAML_OWN}, {"issuer", NULL, YAML_OWN},
@@ -179,7 +179,7 @@ static lapse_result add_at(struct folder *folder, const struct yaml_tree *tree, 
     char *source_location = arena_alloc(&folder->arena, size);
     (void)snprintf(source_location, size, "%s:%u", yaml_file(tree), at->line);
     return lapse_is_ok(folder_add(folder, item, source_location, &why)) ? lapse_ok()
-                                                              : yaml_fail(tree, at, error, "%s", why.message);
+                                                                        : yaml_fail(tree, at, error, "%s", why.message);
 }
 
 /* Parses `until`. Relative times are rejected, because the meaning of a file must not depend on when it is read. */
@@ -250,7 +250,8 @@ static lapse_result parse_eligibility(struct folder *folder, struct yaml_tree *t
     for (; one.n_actions < form.actions.n; one.n_actions++)
         one.actions[one.n_actions] = form.actions.items[one.n_actions];
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
-    CHECK(lapse_is_ok(eligibility_encode(&one, &bytes))); /* The encoding is shorter than the file. */
+    /* Encoding cannot fail, because the result is shorter than the file. */
+    CHECK(lapse_is_ok(eligibility_encode(&one, &bytes)));
     result = add_at(folder, tree, at,
                     &(struct change_item){ITEM_ELIGIBILITY, one.name, .eligibility = buf_slice(&bytes)}, error);
     buf_free(&bytes);
@@ -407,15 +408,16 @@ lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_e
     }
     for (uint32_t i = 0; i < folder->n && lapse_is_ok(result); i++)
         if (!lapse_is_ok(name_entry(folder, &folder->entries[i], buf_slice(&domains), &why)))
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.100s: %s", folder->entries[i].source_location, why.message);
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.100s: %s", folder->entries[i].source_location,
+                                why.message);
     buf_free(&domains);
     folder_sort(folder);
     for (uint32_t i = 1; i < folder->n && lapse_is_ok(result); i++) {
         const struct folder_entry *entry = &folder->entries[i];
         if (compare_entries(entry - 1, entry) == 0)
             result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                                "%.100s: %s %.*s: also defined at %.100s; remove one of the two", entry->source_location,
-                                item_kind_label(entry->item.kind), (int)entry->item.name.len,
+                                "%.100s: %s %.*s: also defined at %.100s; remove one of the two",
+                                entry->source_location, item_kind_label(entry->item.kind), (int)entry->item.name.len,
                                 (const char *)entry->item.name.data, entry[-1].source_location);
     }
     return result;

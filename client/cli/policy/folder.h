@@ -15,7 +15,9 @@ struct folder_entry {
     /* Kind, name and value, without the fields that the store adds and without a policy's source. `version` is the
      * cluster's. */
     struct change_item item;
-    struct slice member; /* Set for roles and eligibility only, as is `until_ms` (0: no expiry is specified). */
+    /* The member that has the roles or the eligibility; empty for other kinds. `until_ms` applies to the same kinds,
+     * and is 0 if no expiry is specified. */
+    struct slice member;
     int64_t until_ms;
     const char *source_location; /* "FILE:LINE"; NULL if the entry is from a cluster. */
 };

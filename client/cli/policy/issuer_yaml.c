@@ -150,7 +150,7 @@ static lapse_result convert_patterns(struct issuer_file *file, struct issuer_for
     return result;
 }
 
-/* Converts the form to an issuer, whose arrays the tree owns. */
+/* Converts the parsed file to an issuer. The YAML tree owns the issuer's arrays. */
 static struct issuer issuer_of(struct yaml_tree *tree, struct issuer_form *form)
 {
     struct issuer issuer = form->issuer;

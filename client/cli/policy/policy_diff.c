@@ -84,7 +84,8 @@ static lapse_result rule_diff(const struct policy_rule *before, const struct pol
     return result;
 }
 
-/* Returns whether the common rules are in a different order. The first rule that allows a request decides it. */
+/* Returns whether the rules that both versions have are in a different order. The order matters, because the first rule
+ * that allows a request decides it. */
 static bool order_differs(const struct policy *before, const struct policy *after)
 {
     uint32_t i = 0;

@@ -16,10 +16,11 @@
 #include "proto/policy/admin_roles.h"
 
 #define WHOLE(text) (int)(text).len, (const char *)(text).data
-/* Represents the actions, or the last segment of the resources, that no rule names. It is not valid in a policy. */
+/* Placeholder for any action, or any last segment of a resource, that no rule names. It cannot collide with a real
+ * name, because it is not valid in a policy. */
 #define UNNAMED "?"
 
-/* The principals that match one or two patterns. */
+/* A sample that represents the principals that match one or two patterns. */
 struct sample_principal {
     struct slice name, groups[2];
     uint32_t n_groups;
@@ -27,11 +28,11 @@ struct sample_principal {
 
 struct search {
     struct policy_set before, after;
-    json_t *found; /* The descriptions, as keys. */
+    json_t *found; /* A JSON object whose keys describe the requests that are no longer allowed. */
     size_t max;
     const struct policy_rule *rule; /* The allow rule whose requests are sampled. */
     const struct policy *other_policy;
-    const struct policy_rule *other; /* The new rule that may restrict it, or NULL. */
+    const struct policy_rule *other; /* The new rule that may restrict the requests of `rule`, or NULL. */
     struct sample_principal requester, subject;
     struct slice resource;
 };
@@ -137,7 +138,8 @@ static bool is_full(const struct search *search)
     return json_object_size(search->found) >= search->max;
 }
 
-/* Returns the rule's restrictions on principals and actions. Of the new rules, only a deny rule has any. */
+/* Returns the rule's restrictions on principals and actions. A new rule restricts other rules by principal or action
+ * only if it is a deny rule. */
 static const struct policy_rule *restrictions_of(const struct policy_rule *rule)
 {
     static const struct policy_rule none;

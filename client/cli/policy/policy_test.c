@@ -7,7 +7,7 @@
 #include "proto/policy/names.h"
 #include "client/lib/text/value.h"
 
-/* An arbitrary time. Rules depend only on durations. */
+/* The current time for all tests. Its value is arbitrary, because rules depend only on durations. */
 #define NOW_MS 1800000000000
 #define CASE(member_) offsetof(struct policy_case, member_)
 #define TEST(member_) offsetof(struct policy_test, member_)
@@ -89,7 +89,8 @@ static lapse_result person_check(struct slice name, const struct policy_patterns
 
 static lapse_result workload_check(const struct policy_case *test_request, struct lapse_error *error)
 {
-    const struct slice responsible = test_request->responsible.len > 0 ? test_request->responsible : test_request->login_responsible;
+    const struct slice responsible =
+        test_request->responsible.len > 0 ? test_request->responsible : test_request->login_responsible;
     if (test_request->responsible.len > 0 && test_request->login_responsible.len > 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the login and the request cannot both name a responsible person; omit one of them");
@@ -225,7 +226,8 @@ lapse_result policy_case_name(struct policy_case *test_request, struct slice own
         result = name_canonical(&test_request->groups.items[i], "groups", own, arena, error);
     for (uint32_t i = 0; i < test_request->subject_groups.n && lapse_is_ok(result); i++)
         result = name_canonical(&test_request->subject_groups.items[i], "subject_groups", own, arena, error);
-    return lapse_is_ok(result) ? name_canonical(&test_request->spiffe_id, "binding.spiffe_id", own, arena, error) : result;
+    return lapse_is_ok(result) ? name_canonical(&test_request->spiffe_id, "binding.spiffe_id", own, arena, error)
+                               : result;
 }
 
 static int by_text(const void *a, const void *b)
@@ -297,19 +299,20 @@ static lapse_result decide_case(struct policy_case *test_request, const struct p
     struct grant terms;
     fill_grant(test_request, thumbprint, &terms);
     bool is_own = slice_equal(terms.subject, test_request->requester);
-    bool logged_in = test_request->groups.n > 0 || test_request->login_by.len > 0 || test_request->login_age_ms >= 0 || test_request->claims.n > 0;
+    bool logged_in = test_request->groups.n > 0 || test_request->login_by.len > 0 || test_request->login_age_ms >= 0 ||
+                     test_request->claims.n > 0;
     struct login requester = login_of(&test_request->groups), subject = login_of(&test_request->subject_groups);
     requester.authenticated_by = test_request->login_by;
     requester.authenticated_ms -= test_request->login_age_ms > 0 ? test_request->login_age_ms : 0;
-    struct policy_request request = {
-        .requester = test_request->requester,
-        .terms = &terms,
-        .now_ms = NOW_MS,
-        .passes_on = test_request->passes_on,
-        .login = logged_in ? &requester : NULL,
-        .groups = login_groups(&requester),
-        .subject_groups = login_groups(is_own ? &requester : &subject),
-        .responsible_groups = {.names = test_request->responsible_groups.items, .n = test_request->responsible_groups.n}};
+    struct policy_request request = {.requester = test_request->requester,
+                                     .terms = &terms,
+                                     .now_ms = NOW_MS,
+                                     .passes_on = test_request->passes_on,
+                                     .login = logged_in ? &requester : NULL,
+                                     .groups = login_groups(&requester),
+                                     .subject_groups = login_groups(is_own ? &requester : &subject),
+                                     .responsible_groups = {.names = test_request->responsible_groups.items,
+                                                            .n = test_request->responsible_groups.n}};
     if (terms.responsible_by == RESPONSIBLE_BY_REQUESTER)
         request.responsible_groups = request.groups;
     struct policy_lookups lookups = {test_request, look_up_eligibility, look_up_usage};

@@ -8,9 +8,9 @@
 
 enum policy_expect {
     POLICY_DENY,
-    POLICY_ALLOW, /* Either of the next two values; used only in expectations. */
+    POLICY_ALLOW, /* The request is allowed, automatically or after approval; used only in expectations. */
     POLICY_AUTOMATIC,
-    POLICY_APPROVAL, /* Approvers decide. */
+    POLICY_APPROVAL, /* The request needs approval. */
     POLICY_HOLD      /* A limit is exceeded, so manual approval is required. */
 };
 
@@ -22,7 +22,7 @@ struct policy_case {
         subject_groups; /* Groups of the requester, and of the subject if that is another person. */
     struct slice login_by;
     struct policy_patterns claims; /* Claims of the requester's login. */
-    /* The responsible person named by the request, and by the login or task. */
+    /* The responsible person that the request names, and the responsible person of the requester's login or task. */
     struct slice responsible, login_responsible;
     struct policy_patterns responsible_groups;
     int64_t login_age_ms; /* Time since the requester's login; -1: not given. */

@@ -22,14 +22,14 @@ enum yaml_type {
 };
 
 struct yaml_key {
-    const char *name;   /* NULL terminates a table. */
+    const char *name;   /* The key's name; NULL terminates a table. */
     const char *member; /* The name in struct policy_position; NULL: same as `name`. */
     enum yaml_type type;
     size_t offset;
-    const char *choices; /* Separated by spaces. */
+    const char *choices; /* The allowed values, separated by spaces. */
     const struct yaml_key *keys;
     bool required;
-    size_t size, n_offset; /* For YAML_STEPS. */
+    size_t size, n_offset; /* For YAML_STEPS, the size of an array element and the offset of the element count. */
     uint32_t max;
 };
 

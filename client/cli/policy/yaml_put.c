@@ -191,7 +191,8 @@ static lapse_result put_steps(const struct yaml_key *key, const void *object, un
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++, step += key->size) {
         size_t dash = out->len + indent + 2;
         if (are_empty(key->keys, step))
-            result = buf_printf(out, "%*scount: 1\n", (int)indent + 4, ""); /* A count of 0 means 1. */
+            /* A stored count of 0 means one approval. */
+            result = buf_printf(out, "%*scount: 1\n", (int)indent + 4, "");
         else
             result = yaml_put(key->keys, step, indent + 4, out);
         if (lapse_is_ok(result))

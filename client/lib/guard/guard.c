@@ -21,11 +21,14 @@
 
 #define USE_SHARE_DEFAULT 1
 #define TERMINATE_TIMEOUT_MS_DEFAULT 2000u
-#define RECHECK_INTERVAL_MS 60000 /* Longest sleep before a distant deadline. */
-#define DEREGISTER_MS 1000        /* How long lapse_guard_close waits for the stream to close. */
-#define LATE_US 100000            /* An iteration that is later than this was starved of CPU. */
-#define TIMER_SLACK_MS 2          /* Allowance for rounding. */
-#define LONG_LEASE_MS 5000        /* Longer leases use a longer keepalive interval. */
+/* Maximum time for which the guard's thread sleeps before it checks a distant deadline again. */
+#define RECHECK_INTERVAL_MS 60000
+#define DEREGISTER_MS 1000 /* How long lapse_guard_close waits for the stream to close. */
+/* If an iteration of the guard's loop starts more than this late, the thread is assumed to have been starved of CPU. */
+#define LATE_US 100000
+#define TIMER_SLACK_MS 2 /* Allowance for rounding errors when timer expiries are compared. */
+/* A guard whose lease is longer than this threshold uses a longer keepalive interval by default. */
+#define LONG_LEASE_MS 5000
 
 _Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD,
                "the public and internal limits of a signed head must be equal");
@@ -109,7 +112,8 @@ static bool has_removed_signer(void *arg, const struct lapse_guard_session *sess
     return guard_is_signer_removed(&guard->members, session->login_signer);
 }
 
-/* Denies the logins that a former member has signed, and terminates their sessions. */
+/* Runs when the membership is reported. Denies the logins that a removed node has signed, and terminates their
+ * sessions. */
 static void on_membership(void *arg)
 {
     struct lapse_guard *guard = arg;
@@ -135,8 +139,8 @@ static bool is_missing(void *arg, struct grant_id grant)
     return guard_cache_get(guard->cache, grant) == NULL;
 }
 
-/* Returns true if the cache lacks the session's grant, or a grant to which the session is tied. The guard has missed
- * that grant's final event, which may have been a revocation. */
+/* Returns true if the cache lacks the session's grant, or a previous grant whose final event the session still awaits.
+ * The guard has then missed that final event, which may have been a revocation. */
 static bool is_without_grant(void *arg, const struct lapse_guard_session *session)
 {
     const struct session_tie *tie = SLIST_FIRST(&session->ties);
@@ -228,7 +232,9 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     struct guard_lock_set *old_locks = apply_locks(guard, missing_since, 0, "");
     if (missing_since == 1)
         session_reports_resend_starts(&guard->sessions);
-    guard_request_evidence(guard, true); /* Another instance may have terminated meanwhile. */
+    /* Another process of this enforcement point may have terminated since the last snapshot, so scan for its
+     * sessions. */
+    guard_request_evidence(guard, true);
     for (use = TAILQ_FIRST(&guard->uses); use != NULL; use = TAILQ_NEXT(use, entry))
         use->ended = use->ended || is_missing(guard, use->grant);
     pthread_mutex_unlock(&guard->lock);
@@ -348,12 +354,14 @@ static int64_t check_sessions(struct lapse_guard *guard)
     pthread_mutex_unlock(&guard->lock);
     if (due_ms == INT64_MAX)
         return overdue_us;
-    /* The upper bound of cluster time advances 49 ms in 48 ms, so wake up slightly earlier. */
+    /* The upper bound of cluster time allows for clock drift and advances 49 ms per 48 ms of local time, so wake up
+     * slightly earlier. */
     int64_t left_ms = due_ms - now.ms < RECHECK_INTERVAL_MS ? due_ms - now.ms : RECHECK_INTERVAL_MS;
     return min_i64(now.us + left_ms * 980, overdue_us);
 }
 
-/* Raises `enforced` as far as rule E2 allows (docs/design/exposures.md), and starts a scan if one is due. */
+/* Raises the revision that the guard confirms as enforced, as far as rule E2 allows (docs/design/exposures.md). Also
+ * starts a scan for leftover sessions if one is due. */
 static void confirm_sessions(struct lapse_guard *guard)
 {
     struct guard_sessions *sessions = &guard->sessions;
@@ -433,9 +441,9 @@ static void run_iteration_task(struct client_task *task)
 
 /* --- Moving sessions to another grant ----------------------------------------------------------------------------- */
 
-/* Finds another cached grant under which the session can continue. This also works without contact with the cluster,
- * because a session then continues under its own grant too. A session with a token never moves, because a token belongs
- * to one grant. */
+/* Finds another cached grant under which the session can continue. The search needs no contact with the cluster, just
+ * as a session continues under its own grant without contact. A session with a token never moves, because a token
+ * belongs to one grant. */
 static bool find_grant(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant)
 {
     const struct lapse_guard *guard = arg;
@@ -502,7 +510,8 @@ static lapse_result copy_termination_options(struct guard_settings *settings, co
     bool always = options->termination == LAPSE_TERMINATION_ALWAYS;
     settings->termination = options->termination;
     const bool keeps_sessions = !options->terminate_when_stale && !always;
-    /* The cluster may attest an absence only after the sessions have ended, so `max_work_ms` implies a maximum. */
+    /* The cluster can attest an absent point's exposure only after that point has terminated its sessions.
+     * `max_work_ms` therefore also limits, by default, how long sessions outlive the lease. */
     const uint32_t default_stale_ms = options->max_work_ms != 0 ? options->max_work_ms : LIMIT_MAX_STALE_MS;
     settings->max_stale_ms = !keeps_sessions              ? 0
                              : options->max_stale_ms != 0 ? options->max_stale_ms
@@ -687,7 +696,8 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
     guard_history_begin(guard, options->history, &head);
     result = guard_reaper_new(&guard->reaper, error);
     struct lapse_client_options client = options->client;
-    /* Let the guard's pings precede the keepalives, because the purpose of a long lease is to reduce traffic. */
+    /* Make the keepalive interval longer than the interval of the guard's own pings, because the purpose of a long
+     * lease is to reduce traffic. */
     if (client.keepalive_ms == 0 && settings.lease_ms > LONG_LEASE_MS)
         client.keepalive_ms = settings.lease_ms / 5 * 2;
     if (lapse_is_ok(result))
@@ -779,7 +789,8 @@ void lapse_guard_close(struct lapse_guard *guard)
         return;
     CHECK(!client_is_own_thread(guard->client));
     const struct timespec until = clock_moment_after(LIMIT_USE_CLOSE_MS);
-    /* No later process can know the abandoned sessions, so they become exposures now. */
+    /* A later process cannot find the sessions that were closed without a verified termination, so report them as
+     * exposures now. */
     pthread_mutex_lock(&guard->lock);
     const struct session_time now = guard_session_time(guard);
     const struct session_end end = {.reason = "STALE", .detail = ""};

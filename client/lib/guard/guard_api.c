@@ -47,7 +47,7 @@ lapse_result lapse_guard_wait_ready(struct lapse_guard *guard, uint32_t timeout_
         return result;
     const struct timespec until = clock_moment_after(timeout_ms);
     enum lapse_guard_state state;
-    int waited = 0; /* Each new view signals `changed`. */
+    int waited = 0; /* The guard's thread signals `changed` whenever it publishes a new state. */
     pthread_mutex_lock(&guard->lock);
     while ((state = state_now(guard)) != LAPSE_GUARD_DECIDING && state != LAPSE_GUARD_FENCED && waited != ETIMEDOUT)
         waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
@@ -159,7 +159,7 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
         return result;
     guard_decided(guard, &options->query, decision);
     /* An application may start an unrecorded session for every request, so avoid waking the guard's thread for
-     * those. */
+     * unrecorded sessions. */
     if (*session != NULL && (sooner || !options->unrecorded || options->adopts))
         guard_wake(guard);
     return result;
@@ -203,7 +203,7 @@ void lapse_guard_session_get_status(struct lapse_guard_session *session, struct 
     if (session->reason == NULL) {
         const int64_t left_ms =
             guard_sessions_last_deadline_ms(&guard->sessions, session) - guard_session_time(guard).ms;
-        /* The upper bound of cluster time advances 49 ms in 48 ms. */
+        /* Convert to local time: the upper bound of cluster time advances 49 ms per 48 ms, to allow for clock drift. */
         status->left_ms = max_i64(left_ms - left_ms / 49, 0);
     }
     pthread_mutex_unlock(&guard->lock);

@@ -14,12 +14,13 @@
 #include "client/limits.h"
 #include "proto/model.h"
 
-#define POLL_US 5000 /* Interval for polling the reaper's thread. */
+/* Interval for checking whether the reaper thread (guard_rcu.h) has finished collecting the use counts. */
+#define POLL_US 5000
 #define RETRY_US_MIN 50000
 #define RETRY_US_MAX 60000000
 
-/* Returns when an empty batch is due. The jitter of up to a quarter spreads the reports of points that started
- * together. */
+/* Returns the time at which the guard sends a batch even if it has no uses to report. A jitter of up to a quarter of
+ * the interval spreads the reports of points that started together. */
 static int64_t quiet_until_us(const struct lapse_guard *guard, int64_t now_us)
 {
     return now_us + LIMIT_USE_QUIET_MS * (1000LL - guard->instance[0]);
@@ -61,7 +62,7 @@ static int64_t build_batch(struct lapse_guard *guard, int64_t now_us)
         batches->was_busy = guard_tally_has_work(guard->tally, now_ms);
         batches->round_us = now_us + LIMIT_USE_PAUSE_MS_MIN * 1000LL / (batches->was_busy ? 1 : 4);
         if (!batches->was_busy && !must_send)
-            return INT64_MAX; /* The next ping triggers another check. */
+            return INT64_MAX; /* No timer is needed, because this function runs again with the next ping. */
         guard_tally_collect(guard->tally, guard->reaper, time_ms(guard, now_us));
         batches->is_collected = true;
         return now_us + POLL_US;
@@ -119,7 +120,7 @@ bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_re
         batches->lost_ms = guard_session_time(guard).ms;
     if (code == LAPSE_OK || is_permanent) {
         guard_batches_drop(guard);
-    } else { /* There is no leader, or too many uses are being reported. */
+    } else { /* The cluster rejected the batch because it has no leader, or because too many uses are being reported. */
         int64_t longest_us = batches->is_closing ? RETRY_US_MIN : RETRY_US_MAX;
         batches->pause_us = min_i64(max_i64(2 * batches->pause_us, RETRY_US_MIN), longest_us);
         batches->again_us = guard_now_us(guard) + batches->pause_us;
@@ -139,7 +140,7 @@ static void run_last(struct client_task *task)
     batches->is_closing = true;
     batches->is_collected = false;
     batches->round_us = batches->again_us = 0;
-    /* Without a stream, wait for the next one only if there are uses to report. */
+    /* While disconnected, wait for a new stream only if there are uses to report. */
     if (!guard->stream.admitted && (!has_uses || guard->state.fenced || guard->failed))
         finish_batches(guard);
     guard_wake(guard);

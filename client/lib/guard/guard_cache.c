@@ -20,8 +20,9 @@ struct guard_record {
     struct guard_record *next_by_id;
     struct guard_record *parent, *first_child, *next_sibling, *prev_sibling;
     struct guard_record *next_work; /* Link for the temporary work lists in this file. */
-    struct guard_entry *entry;      /* NULL in a placeholder. */
-    struct guard_entry *by_token;   /* NULL if the grant has no token. */
+    /* The grant's entry; NULL if the record is only a placeholder for a parent grant that has not arrived. */
+    struct guard_entry *entry;
+    struct guard_entry *by_token; /* NULL if the grant has no token. */
     struct grant_id id;
     bool in_sight;
 };
@@ -46,7 +47,8 @@ static struct guard_table *table_of(const struct guard_cache *cache)
     return atomic_load_explicit(&cache->table, memory_order_relaxed);
 }
 
-/* Puts an entry into its bucket. Head and filter are stored last, so that checks find only complete entries. */
+/* Puts an entry into its bucket. The bucket's head and filter are stored last, so that checks find only complete
+ * entries. */
 static void chain_in(struct guard_table *table, struct guard_entry *entry)
 {
     const uint32_t k = table->links;
@@ -89,7 +91,9 @@ static void grow_table(struct guard_cache *cache)
     struct guard_table *old = table_of(cache);
     struct guard_table *table = table_new((old->mask + 1) * 2, old->links ^ 1);
     if (cache->shared)
-        guard_grace_wait(); /* Wait for checks in the table before the old one, which used these links. */
+        /* The new table reuses the entries' links of the table before the current one, so wait until no check is
+         * reading that table. */
+        guard_grace_wait();
     for (uint32_t i = 0; i <= cache->id_mask; i++)
         for (struct guard_record *record = cache->by_id[i]; record != NULL; record = record->next_by_id)
             if (record->in_sight)
@@ -176,8 +180,8 @@ static uint8_t *put_list(uint8_t *at, const char *const *strings, size_t n)
     return at;
 }
 
-/* Returns the grant's requester, which may hold its token. Returns "" if that is the subject, or if there is no
- * token. */
+/* Returns the grant's requester, which may hold the grant's token. Returns "" if the requester is the subject, or if
+ * there is no token. */
 static const char *requester_of(const struct lapse_grant *grant, struct lapse_bytes token)
 {
     return token.len == 0 || strcmp(grant->requester, grant->subject) == 0 ? "" : grant->requester;
@@ -216,7 +220,7 @@ static struct guard_entry *create_entry(const struct lapse_grant *grant, struct 
     size = (size + GUARD_LINE - 1) / GUARD_LINE * GUARD_LINE;
     CHECK(size / GUARD_LINE <= UINT8_MAX);
     struct guard_entry *entry = aligned_alloc(GUARD_LINE, size);
-    CHECK(entry != NULL); /* Abort like mem_alloc. */
+    CHECK(entry != NULL); /* Abort if the allocation failed, as mem_alloc does. */
     memset(entry, 0, sizeof *entry);
     entry->lines = (uint8_t)(size / GUARD_LINE);
     *guard_back(entry) = (struct guard_back){.entry = entry};

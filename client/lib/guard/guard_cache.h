@@ -28,7 +28,7 @@ struct guard_entry;
 struct guard_tally;
 struct lapse_grant;
 
-/* Uses that have been counted but not yet collected (guard_tally.h). */
+/* Counter of a grant's uses that have not yet been collected for a report to the cluster (guard_tally.h). */
 struct guard_use_cell {
     _Atomic(uint64_t) count;
     _Atomic(int64_t) last_ms;
@@ -51,8 +51,10 @@ struct guard_entry {
     uint32_t max_uses, uses;
     uint16_t subject_len, resource_len;
     uint16_t spiffe_len, requester_len;
-    _Atomic(uint16_t) busy;  /* Column in the per-thread cells, plus 1; 0 if all threads count in `use`. */
-    _Atomic(bool) is_listed; /* The entry is in one of the tally's lists of entries to collect. */
+    /* For a heavily used grant, its column in the per-thread counters, plus 1; 0 if all threads count in `use`. */
+    _Atomic(uint16_t) busy;
+    /* The entry is in a list of entries whose use counts are waiting to be collected (guard_tally.h). */
+    _Atomic(bool) is_listed;
     uint8_t certificate_len, token_len, n_actions, n_networks;
     uint8_t lines; /* Size in units of 64 bytes, including struct guard_back. */
     char id[GRANT_ID_TEXT_SIZE];
@@ -67,7 +69,7 @@ struct guard_back {
     /* In a token's entry, the grant's main entry, which has the same lifetime; otherwise NULL. */
     struct guard_entry *primary;
     struct guard_garbage garbage;
-    /* The next three members are written by the check that adds the entry to the tally's list. */
+    /* The next three members are written by the check that queues the entry for the collection of its use count. */
     struct guard_tally *tally; /* NULL if the entry was never used. */
     struct guard_entry *next_listed;
     int64_t first_use_ms;
@@ -110,7 +112,8 @@ void guard_cache_free(struct guard_cache *cache);
 /* --- Any thread, between guard_read_begin and guard_read_end ------------------------------------------------------ */
 
 struct guard_match {
-    /* The entry that allows the query, or the closest miss; NULL if no grant covers the query. */
+    /* The entry that allows the query, or else the entry that came closest to allowing it; NULL if no grant covers the
+     * query. */
     const struct guard_entry *entry;
     enum grant_verdict verdict;
 };
@@ -140,7 +143,8 @@ struct guard_entry *guard_cache_get(const struct guard_cache *cache, struct gran
 void guard_cache_each_missing(const struct guard_cache *cache, const struct guard_cache *other, guard_ended_cb missing,
                               void *arg);
 uint32_t guard_cache_grants(const struct guard_cache *cache); /* Number of visible grants. */
-uint32_t guard_cache_hidden(const struct guard_cache *cache); /* Number of grants with a missing ancestor. */
+/* Returns the number of derived grants that checks ignore because an ancestor is missing from the cache. */
+uint32_t guard_cache_hidden(const struct guard_cache *cache);
 uint64_t guard_cache_refused(const struct guard_cache *cache);
 
 #endif

@@ -18,7 +18,8 @@ const char *lapse_guard_state_name(enum lapse_guard_state state)
 enum lapse_guard_state guard_view_state(const struct guard_view *view, int64_t now_us)
 {
     if (view->process != guard_process())
-        return LAPSE_GUARD_FAILED; /* The lease belongs to the parent. A forked child receives no revocations. */
+        /* The lease belongs to the parent process. A forked child receives no revocations. */
+        return LAPSE_GUARD_FAILED;
     switch (guard_state_phase(&view->state, now_us)) {
     case GUARD_DECIDING:
         return LAPSE_GUARD_DECIDING;
@@ -36,7 +37,8 @@ const char *guard_view_end_reason(const struct guard_view *view, int64_t now_us)
     const enum lapse_guard_state state = guard_view_state(view, now_us);
     if (state == LAPSE_GUARD_DECIDING)
         return NULL;
-    /* A point that was locked during its absence learns of the lock only through the denial of its registration. */
+    /* A point that was locked while it was disconnected detects the lock only when the cluster denies its
+     * registration. */
     if (state == LAPSE_GUARD_FENCED || (state == LAPSE_GUARD_FAILED && view->is_denied))
         return lapse_guard_state_name(state);
     return view->settings->max_stale_ms == 0 || now_us >= guard_view_sessions_until_us(view) ? "STALE" : NULL;
@@ -61,8 +63,8 @@ bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_
                                            &canonical->spiffe_id, NULL));
 }
 
-static void permit_access(const struct guard_view *view, const struct guard_entry *entry, int64_t now_us, int64_t time_ms,
-                   struct lapse_guard_decision *decision)
+static void permit_access(const struct guard_view *view, const struct guard_entry *entry, int64_t now_us,
+                          int64_t time_ms, struct lapse_guard_decision *decision)
 {
     decision->permit = true;
     decision->verdict = "ALLOWS";
@@ -99,7 +101,7 @@ static bool is_in_scope(const struct guard_settings *settings, struct slice reso
     return false;
 }
 
-/* Returns false if the guard does not decide, or if the query has an invalid name or certificate. */
+/* Returns false if the guard's state is not DECIDING, or if the query has an invalid name or certificate. */
 static bool begin_decision(const struct guard_view *view, const struct lapse_guard_query *query, int64_t now_us,
                            struct guard_canonical_query *question, struct lapse_guard_decision *decision)
 {
@@ -223,7 +225,8 @@ void guard_count_decision(struct lapse_guard *guard, bool permit)
 }
 
 /* Records a denial under the subject of the decision or the query. A denial without a subject, as for an unknown token,
- * is not recorded. Neither is a denial in a forked child, where a mutex may be locked permanently. */
+ * is not recorded. A denial in a forked child is not recorded either, because a mutex may be locked permanently
+ * there. */
 __attribute__((noinline)) /* Keep this code out of the path of permitted checks. */
 static void
 record_denial(struct lapse_guard *guard, const struct guard_canonical_query *question, int64_t now_us,

@@ -5,7 +5,8 @@
 #include "base/check.h"
 #include "proto/model.h"
 
-/* Number of recent entries with which an abandoned session is compared. The calls of one grant end together. */
+/* Number of recent entries that are searched for a duplicate when a session is closed without a verified termination. A
+ * few suffice, because the tool calls of one grant are terminated together. */
 #define DUPLICATES_WINDOW 32
 
 void guard_exposures_init(struct guard_exposures *exposures)
@@ -28,20 +29,23 @@ void guard_exposures_free(struct guard_exposures *exposures)
         free_entry(exposures, TAILQ_FIRST(&exposures->entries));
 }
 
-/* The cluster assumes that an instance starts with version 1, which is the empty set. */
+/* The cluster assumes that a newly registered instance has version 1 of the set of unverified sessions, and that this
+ * version is empty. */
 void guard_exposures_reset(struct guard_exposures *exposures)
 {
     exposures->version = TAILQ_EMPTY(&exposures->entries) ? 1 : 2;
     exposures->committed = (struct exposure_report){.version = 1};
     exposures->in_flight = (struct exposure_report){0};
     exposures->wanted_revision = 0;
-    /* The next history may have lower revisions. A running scan completes, but proves nothing. */
+    /* The cluster's history after the reset may have lower revisions. A scan that is running now completes, but does
+     * not count as evidence. */
     exposures->scan.wanted = exposures->scan.started = exposures->scan.verified = 0;
 }
 
 /* --- The set --- */
 
-/* Returns true if every command that covers `session` also covers a recent abandoned entry. */
+/* Returns true if a recent abandoned entry already represents `session`: every revocation or lock that covers `session`
+ * also covers that entry. */
 static bool is_duplicate(const struct guard_exposures *exposures, const struct unverified_session *session)
 {
     const struct unverified_entry *entry = TAILQ_LAST(&exposures->entries, unverified_entries);

@@ -12,8 +12,10 @@
 struct unverified_entry {
     TAILQ_ENTRY(unverified_entry) in_set;
     struct buf encoded; /* The encoded field ExposureReport.sessions. */
-    bool is_abandoned;  /* The entry is removed from the set once it is committed. */
-    bool is_in_flight;  /* The report in flight contains this version of the entry. */
+    /* The application has closed the session without verifying its termination. The entry is removed once the cluster
+     * has committed a report with it. */
+    bool is_abandoned;
+    bool is_in_flight; /* The report in flight contains this version of the entry. */
 };
 
 enum scan_phase { SCAN_IDLE, SCAN_RUNNING, SCAN_COMPLETE };
@@ -21,13 +23,17 @@ enum scan_phase { SCAN_IDLE, SCAN_RUNNING, SCAN_COMPLETE };
 struct guard_exposures {
     TAILQ_HEAD(unverified_entries, unverified_entry) entries; /* Oldest first. */
     uint64_t version;
-    /* These reports have no `sessions`. A version of 0 means that there is no such report. */
+    /* The report that awaits its result, and the last committed report, both without `sessions`. A version of 0 means
+     * that there is no such report. */
     struct exposure_report in_flight, committed;
-    int64_t retry_us;         /* No report is sent before this time. */
-    uint64_t wanted_revision; /* An exposure may be waiting for a report that is settled up to this revision. */
+    int64_t retry_us; /* No report is sent before this time. */
+    /* An exposure may be waiting for a report that accounts for all sessions that had to be terminated up to this
+     * revision. */
+    uint64_t wanted_revision;
     struct {
         enum scan_phase phase;
-        uint64_t wanted, started, verified; /* Revisions. */
+        /* The revisions as of which a scan for leftover sessions was last requested, started and verified. */
+        uint64_t wanted, started, verified;
         int64_t completed_us;
     } scan;
 };
@@ -43,14 +49,15 @@ struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, 
                                              const struct unverified_session *session);
 /* Removes and frees the entry of a session whose termination is verified. */
 void guard_exposures_remove(struct guard_exposures *exposures, struct unverified_entry *entry);
-/* Requests a report that is settled up to `revision`, and with `needs_scan` a scan that starts after that revision. */
+/* Requests a report that accounts for all sessions that had to be terminated up to `revision`. With `needs_scan`, it
+ * also requests a scan that starts after that revision. */
 void guard_exposures_request(struct guard_exposures *exposures, uint64_t revision, bool needs_scan);
 
 /* Returns true if the application must start a scan now. `received` is the revision of the cache. */
 bool guard_exposures_start_scan(struct guard_exposures *exposures, uint64_t received);
 void guard_exposures_complete_scan(struct guard_exposures *exposures, int64_t now_us);
-/* A complete scan becomes evidence when the sessions that were closing at its completion have settled.
- * `closing_since_us` is the start of the oldest closing session, or INT64_MAX. */
+/* Accepts a completed scan as evidence once all sessions that were closing at its completion are terminated or listed
+ * as unverified. `closing_since_us` is when the oldest closing session started to close, or INT64_MAX. */
 void guard_exposures_settle_scan(struct guard_exposures *exposures, int64_t closing_since_us);
 
 /* Returns the revision that the guard may confirm as enforced (E2). */

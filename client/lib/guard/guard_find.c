@@ -63,7 +63,8 @@ static void grant_of(const struct guard_entry *entry, struct grant *grant)
     (void)read_strings(at, entry->n_networks, grant->binding.networks);
 }
 
-/* Ranks a match; higher is better. A grant that fails a later test of grant_allows is a closer miss. */
+/* Ranks a match; higher is better. Among grants that deny the query, the grant that passes more tests of grant_allows
+ * ranks higher. */
 static int rank_of(const struct guard_entry *entry, enum grant_verdict verdict)
 {
     if (verdict != GRANT_ALLOWS)

@@ -8,7 +8,9 @@
 #include "proto/command/epoch.h"
 #include "proto/model.h"
 
-#define HISTORY_INTERVAL_US 1000000 /* Minimum interval of on_history, because every event advances the position. */
+/* Minimum interval between on_history calls. It is needed because every event advances the guard's position in the
+ * history. */
+#define HISTORY_INTERVAL_US 1000000
 
 static bool is_zero(const uint8_t bytes[32])
 {
@@ -26,7 +28,7 @@ void guard_history_begin(struct lapse_guard *guard, const struct lapse_guard_his
             .epoch = history->epoch, .revision = history->revision, .has_hash = !is_zero(history->hash)};
         memcpy(known->hash, history->hash, sizeof known->hash);
     }
-    /* Use the head if the earlier process stored nothing else. */
+    /* If the earlier process stored no history position, take the position from its signed head. */
     if (known->epoch == 0 && head->len > 0)
         *known = (struct guard_known){.epoch = head->epoch, .revision = head->revision};
 }
@@ -63,7 +65,7 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
 {
     switch (guard_state_epoch(&guard->state, epoch, is_signed(guard, epoch, registered->epoch_start))) {
     case GUARD_HISTORY_CONTINUES:
-        /* Keep the first key, because a party that could replace it could sign any epoch. */
+        /* Keep the first recovery key, because a party that could replace the key could sign any epoch. */
         if (is_zero(guard->history.recovery_key) &&
             registered->recovery_key.len == sizeof guard->history.recovery_key) {
             memcpy(guard->history.recovery_key, registered->recovery_key.data, registered->recovery_key.len);
@@ -82,7 +84,7 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
     case GUARD_HISTORY_UNSIGNED:
         break;
     }
-    /* These messages are short, because they are displayed after a state and an address. */
+    /* These messages are short, because they are displayed after the guard's state and the node's address. */
     const char *why = is_zero(guard->history.recovery_key)
                           ? "the cluster was restored, and this point has no recovery key to verify that; investigate, "
                             "then start the point with --accept-new-history"

@@ -29,14 +29,15 @@
 #include "client/rpc.h"
 #include "proto/grant/principal.h"
 
-/* The cluster's local domains, which determine the canonical form of names (proto/grant/principal.h). */
+/* The cluster's local trust domains, which determine the canonical form of principal names
+ * (proto/grant/principal.h). */
 struct guard_domains {
     struct guard_garbage garbage;
     size_t len;
     char text[];
 };
 
-/* The IDs of the cluster's members. Only their signers issue valid logins. */
+/* The node IDs of the cluster's members. A login certificate is valid only if a current member has signed it. */
 struct guard_members {
     uint64_t ids[LIMIT_PEERS]; /* Unused entries are 0. */
 };
@@ -78,11 +79,11 @@ struct guard_use {
     char request_id[LAPSE_REQUEST_ID_SIZE];
     struct grant_id grant;
     uint32_t count;
-    bool sent;        /* It was sent on the current stream. */
-    bool ever_sent;   /* It was sent on any stream, so its outcome may be unknown. */
+    bool sent;        /* The use request was sent on the current stream. */
+    bool ever_sent;   /* The use request was sent on this or an earlier stream, so the cluster may have applied it. */
     int64_t again_us; /* Earliest time for a retry. */
-    bool ended;       /* The grant has left the cache meanwhile, for a reason other than exhaustion. */
-    bool done;        /* `outcome` is set. */
+    bool ended; /* The grant was removed from the cache while this call waited, for a reason other than exhaustion. */
+    bool done;  /* The call has completed, and `outcome` is set. */
     struct lapse_error outcome;
 };
 TAILQ_HEAD(guard_uses, guard_use);
@@ -95,8 +96,9 @@ struct guard_settings {
     enum lapse_termination_mode termination;
     bool incomplete_usage;
     uint32_t terminate_timeout_ms, pause_ms, max_work_ms;
-    uint32_t max_stale_ms; /* As in lapse.v1.Registration. */
-    struct buf locations;  /* As in lapse.v1.Registration. */
+    /* How long sessions continue after the lease has expired, as sent in lapse.v1.Registration. */
+    uint32_t max_stale_ms;
+    struct buf locations; /* The locations that the application's scans cover, encoded for lapse.v1.Registration. */
     char address[LIMIT_POINT_ADDRESS + 1];
     char advisory[LIMIT_ADVISORY + 1];
 };
@@ -118,22 +120,27 @@ struct guard_stream {
     struct grpc_request *request; /* NULL if there is no stream. */
     struct link_connection *connection;
     bool admitted;
-    bool settled;     /* A message has followed `registered`, so any initial resync has arrived. */
+    /* A message has followed `registered`. If the node starts this stream with a resync, that resync has therefore
+     * arrived. */
+    bool settled;
     bool half_closed; /* The guard has deregistered. */
-    bool full;        /* Only urgent messages are sent until the stream is writable again. */
-    bool has_batch;   /* A batch of uses was sent on this stream and awaits its result. */
+    bool full;      /* The send buffer is full, so only urgent messages are sent until the stream is writable again. */
+    bool has_batch; /* A batch of uses was sent on this stream and awaits its result. */
     /* `lease_renewed_us` is the time of the admission, or of the latest ping that renewed the lease. */
     int64_t opened_us, last_contact_us, lease_renewed_us;
     int64_t renewal_deadline_us; /* Deadline for the first lease renewal after a move to another node; otherwise 0. */
     int64_t pinged_us, ping_due_us;
     int64_t event_us; /* Arrival time of the latest event. */
-    int64_t late_us;  /* The guard's own scheduling delay since the last renewal; it extends the node's timeout. */
+    /* How long the guard's thread was delayed since the last lease renewal. The delay is added to the time that the
+     * guard waits for the node. */
+    int64_t late_us;
     uint64_t received, enforced; /* The revisions that were acknowledged on this stream. */
     uint64_t awaited;            /* The latest revision that arrived in a message other than a pong. */
     int64_t unconfirmed_us; /* Arrival time of the first event not yet confirmed as enforced; 0 if there is none. */
-    uint32_t reconnect_window_ms; /* From the latest pong. */
-    int64_t reports_retry_us;     /* No session report is sent before this time. */
-    struct lapse_error fault;     /* Why the guard is closing the stream; its code is OK otherwise. */
+    /* The period over which points spread their reconnects if this node fails, as announced in the latest pong. */
+    uint32_t reconnect_window_ms;
+    int64_t reports_retry_us; /* No session report is sent before this time. */
+    struct lapse_error fault; /* Why the guard is closing the stream; its code is OK otherwise. */
 };
 
 /* The state of guard_batches.c. Only the guard's thread uses it. */
@@ -141,13 +148,14 @@ struct guard_batches {
     struct buf bytes; /* The lapse.v1.UseBatch that awaits its result; empty if there is none. */
     uint64_t sequence;
     int64_t again_us, pause_us; /* Retry time and backoff after a rejected batch. */
-    int64_t round_us;           /* Earliest time for the next collection. */
+    int64_t round_us;           /* Earliest time for the next collection of use counts. */
     int64_t quiet_us;           /* From this time on, even an empty batch is sent. */
     int64_t lost_ms;            /* Cluster time at which a batch was last dropped. */
-    bool was_busy;              /* The last round had uses to report. */
-    bool is_collected;          /* The collection for this round has been requested. */
+    bool was_busy;              /* The last collection found uses to report. */
+    bool is_collected;          /* The collection of use counts for the next batch has been requested. */
     bool is_closing, is_last;
-    bool is_over; /* Written under the guard's lock. */
+    /* The last batch before the guard closes is done, so no more are sent. Written under the guard's lock. */
+    bool is_over;
     struct client_task last_task;
 };
 
@@ -157,8 +165,9 @@ struct lapse_guard {
     struct guard_settings settings;
     uint32_t lease_ms; /* The lease that the cluster granted; at most the requested one. */
     struct guard_timeouts timeouts;
-    int64_t due_us;        /* When the next iteration is due. */
-    int64_t move_until_us; /* Between two streams, the `renewal_deadline_us` for the next stream. */
+    int64_t due_us; /* When the next iteration is due. */
+    /* While the guard moves to another node, the deadline for the first lease renewal on the new stream. */
+    int64_t move_until_us;
     struct lapse_guard_callbacks callbacks;
     void *arg;
     uint32_t process; /* The value of guard_process() when the guard was opened. */
@@ -184,7 +193,9 @@ struct lapse_guard {
     uint64_t resyncs, reconnects, registrations;
     bool history_rejected, is_locked;
     struct {
-        int64_t time_us, at_us; /* Cluster time as in guard_state, but kept across instances. */
+        /* An upper bound of cluster time, and the local time at which it applied. Unlike the values in guard_state,
+         * they survive a reset. */
+        int64_t time_us, at_us;
     } clock;
     bool closed;
 
@@ -195,19 +206,23 @@ struct lapse_guard {
     struct guard_state state;
     struct guard_locks *locks;
     struct guard_cache *staging; /* The snapshot that is being received, or NULL. */
-    struct guard_former *former; /* Replaced caches, kept to detect grants for on_grant_removed. */
+    /* Caches that were replaced. They are compared with the next complete snapshot to find the grants for
+     * on_grant_removed. */
+    struct guard_former *former;
     struct guard_locks *staging_locks;
     struct guard_stream stream;
     struct guard_batches batches;
     uint8_t instance[16], process_id[16];
     bool is_flushing; /* lapse_guard_close is waiting for the reports. Written under the lock. */
     int64_t tokens, tokens_us;
-    int64_t refusals_due_us; /* No refusals are sent before this time. */
+    int64_t refusals_due_us; /* No reports of denied checks are sent before this time. */
     struct guard_head head;  /* The latest signed head. */
     bool failed;             /* An error has occurred that retrying alone does not fix. */
-    bool is_denied;          /* With `failed`: the cluster has denied the registration. */
-    int64_t lease_expiry_us; /* Expiry of the last lease under which any instance has decided. */
-    /* As last passed to on_history. Its recovery key must have signed any new epoch. */
+    bool is_denied;          /* If `failed` is set, the cause is that the cluster has denied the registration. */
+    /* Expiry of the last lease under which this guard has decided access. It survives a new registration. */
+    int64_t lease_expiry_us;
+    /* The history position last passed to on_history. A new epoch is accepted only if this recovery key has signed
+     * it. */
     struct lapse_guard_history history;
     int64_t history_due_us; /* on_history is not called before this time. */
     bool changed_view;
@@ -274,9 +289,10 @@ static inline const struct guard_view *guard_view(const struct lapse_guard *guar
 
 /* --- guard.c: the guard's thread ---------------------------------------------------------------------------------- */
 
-/* Publishes a new view. Checks that start afterwards see the current state and cache. */
+/* Publishes a new view (the state, locks and cache that checks read). Checks that start afterwards use it. */
 void guard_publish(struct lapse_guard *guard);
-/* Publishes a new list of local domains. The names in the cache stay valid, because none of them is in a new domain. */
+/* Publishes a new list of local trust domains. The cached names stay canonical, because none of them is in a newly
+ * added domain. */
 void guard_publish_domains(struct lapse_guard *guard, const char *domains);
 /* Replaces the cache and the locks with the staged snapshot. `missing_since` is the first revision that was not received
  * as an event, and 1 for a new instance. */
@@ -304,7 +320,8 @@ struct session_time guard_session_time(const struct lapse_guard *guard);
 /* Reads the clock, and starts to terminate the sessions whose time has expired. Any thread may call it under the
  * lock. */
 void guard_end_overdue(struct lapse_guard *guard);
-/* Requests an exposure report, and with `needs_scan` a scan, as of the current revision. Call it under the lock. */
+/* Requests an exposure report as of the current revision. With `needs_scan`, it also requests a scan for leftover
+ * sessions. Call it under the lock. */
 void guard_request_evidence(struct lapse_guard *guard, bool needs_scan);
 /* Schedules an iteration of the guard's thread. Any thread may call it. */
 void guard_wake(struct lapse_guard *guard);
@@ -339,8 +356,8 @@ void guard_history_begin(struct lapse_guard *guard, const struct lapse_guard_his
 /* Checks the history of a node that has accepted the registration. Returns false and cancels the stream unless the node
  * continues the history that this guard knows. A signed new epoch also returns false, and starts a new instance. */
 bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struct guard_registered *registered);
-/* Handles a node's report that the cluster lacks the known history. All access is denied until a node has that
- * history. */
+/* Handles a node's report that the cluster lacks history that this guard has already received. All access is denied
+ * until the guard finds a node that has that history. */
 void guard_history_lost(struct lapse_guard *guard);
 /* Calls on_history if the position has changed and a call is due. Returns when the next call is due, or INT64_MAX. */
 int64_t guard_history_notify(struct lapse_guard *guard, int64_t now_us);

@@ -17,9 +17,10 @@
 struct known_lock {
     enum lock_kind kind;
     uint64_t revision;
-    uint32_t n_targets; /* The target and, for a subject, the person's other names. */
+    /* Number of names in `targets`: the lock's target and, for a subject, the person's other names. */
+    uint32_t n_targets;
     size_t targets_len;
-    char *targets; /* Stored after `name`; each one is terminated by NUL. */
+    char *targets; /* The target names, each terminated by NUL. They are stored after `name`. */
     char name[];
 };
 
@@ -33,7 +34,7 @@ static enum quota quota_of(enum lock_kind kind, const char *name)
 }
 
 struct guard_locks {
-    struct known_lock **known; /* Sorted by name, like a snapshot. */
+    struct known_lock **known; /* All locks, sorted by name as in a snapshot. */
     uint32_t n, capacity, n_targets;
     uint32_t n_in_quota[QUOTAS];
     size_t text; /* Total size of all targets in bytes. */
@@ -236,7 +237,8 @@ void guard_lock_set_release(struct guard_garbage *garbage)
 
 /* --- Lookup ------------------------------------------------------------------------------------------------------- */
 
-/* The lock has no expiry time here, because only an event lifts it. */
+/* Returns whether this lock entry denies the query. The lock's expiry time is ignored, because only an event from the
+ * cluster lifts a lock. */
 static bool entry_denies(const struct guard_set_lock *held, const struct grant_query *query)
 {
     return lock_denies(&(struct lock){.kind = held->kind, .target = held->target}, query, 0);
@@ -275,8 +277,8 @@ static bool denied_by_path(const struct guard_lock_set *set, const struct grant_
     return denied || denied_at(set, XXH3_64bits_withSeed(path.data, 0, SALT_BELOW), query);
 }
 
-/* A subtree can contain a locked resource at any depth, so this scans all resource locks. No check queries a
- * subtree. */
+/* Returns whether a lock denies a query for a whole subtree. A locked resource can be at any depth, so this scans all
+ * resource locks. The hot path is not affected, because checks query single paths. */
 static bool denied_by_subtree(const struct guard_lock_set *set, const struct grant_query *query)
 {
     bool denied = false;

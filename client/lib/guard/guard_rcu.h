@@ -54,8 +54,8 @@ static inline void guard_grace_wait(void)
     GUARD_GRACE_AFTER();
 }
 
-/* The fork count, which is incremented in each child. An object that was created with another count belongs to an
- * ancestor. */
+/* The fork count, which is incremented in each child process. An object that was created with another count belongs to
+ * an ancestor process. */
 extern _Atomic(uint32_t) guard_forks;
 
 static inline uint32_t guard_process(void)
@@ -72,8 +72,8 @@ struct guard_garbage {
 
 struct guard_reaper;
 
-/* Returns the reaper of this process. The first call starts its thread, with signals blocked, and starts to count
- * forks. Returns RESOURCE_EXHAUSTED if the thread cannot be started. */
+/* Returns this process's reaper, the thread that frees deferred objects. The first call starts that thread, with
+ * signals blocked, and starts to count forks. Returns RESOURCE_EXHAUSTED if the thread cannot be started. */
 lapse_result guard_reaper_new(struct guard_reaper **reaper, struct lapse_error *error) LAPSE_MUST_USE;
 /* Releases all deferred objects, and stops the thread if this was its last user. Do not call it inside a read section.
  * Accepts NULL. */

@@ -16,7 +16,7 @@
 
 struct guard_reaper {
     pthread_t thread;
-    pthread_mutex_t reaping; /* Held from the start of a batch until it is released. */
+    pthread_mutex_t reaping; /* Held while a batch of deferred objects waits for its grace period and is freed. */
     pthread_mutex_t lock;    /* Protects the three members below. */
     pthread_cond_t changed;
     struct guard_garbage *waiting;
@@ -25,7 +25,7 @@ struct guard_reaper {
 
 static struct {
     pthread_mutex_t lock;
-    struct guard_reaper *reaper; /* NULL if it has no users. */
+    struct guard_reaper *reaper; /* The reaper that all guards of the process share; NULL if no guard uses it. */
     uint32_t users;
 } shared = {.lock = PTHREAD_MUTEX_INITIALIZER};
 

@@ -8,8 +8,8 @@
 #include "client/lib/guard/limits.h"
 #include "proto/grant/hash.h"
 
-/* One set of rows. The members that every denial reads are adjacent, and a row's strings are written only when it is
- * new. */
+/* One bucket of the table of denials. The members that every denial reads are adjacent, and a row's strings are written
+ * only when the row is new. */
 struct set {
     _Alignas(64) pthread_mutex_t lock;
     _Atomic(uint32_t) n; /* Number of used rows. Written under the lock, but read without it. */
@@ -21,7 +21,7 @@ struct set {
 struct guard_refusals {
     struct set sets[LIMIT_GUARD_REFUSAL_SETS];
     struct guard_refusal rows[LIMIT_GUARD_REFUSAL_SETS]
-                             [LIMIT_GUARD_REFUSALS_PER_SET]; /* Uninitialized until they are used. */
+                             [LIMIT_GUARD_REFUSALS_PER_SET]; /* The rows stay uninitialized until they are used. */
 };
 
 struct guard_refusals *guard_refusals_new(void)
@@ -119,7 +119,7 @@ void guard_refusals_count(struct guard_refusals *refusals, const struct grant_qu
     CHECK(pthread_mutex_unlock(&set->lock) == 0);
 }
 
-/* Only one thread removes rows, so a set that is not empty before locking is not empty afterwards. */
+/* Only one thread removes rows, so a set that is not empty before its lock is taken is still not empty afterwards. */
 bool guard_refusals_take(struct guard_refusals *refusals, uint32_t set_index, struct guard_refusal *refusal)
 {
     struct set *set = &refusals->sets[set_index];

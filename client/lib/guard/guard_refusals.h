@@ -13,11 +13,11 @@
 
 struct guard_refusal {
     uint64_t count;
-    int64_t first_us, last_us; /* Measured with clock_boot_us. */
+    int64_t first_us, last_us; /* Times of the first and the latest denial in this row, from clock_boot_us. */
     const char *reason;        /* A static string. */
     char grant[GRANT_ID_TEXT_SIZE];
     char subject[LIMIT_PRINCIPAL + 1];
-    char resource[LIMIT_RESOURCE + 1]; /* Truncated if it is longer. */
+    char resource[LIMIT_RESOURCE + 1]; /* The denied resource, truncated if it exceeds LIMIT_RESOURCE. */
     char action[LIMIT_ACTION + 1];
 };
 

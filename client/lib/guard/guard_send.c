@@ -16,7 +16,7 @@
 
 #define TOKENS_MAX (LIMIT_GUARD_MESSAGES_PER_SECOND / 10)
 #define TOKENS_LEFT_TO_ACKS 100
-#define PING_GAP_US 60000 /* A node accepts 20 pings per second. */
+#define PING_GAP_US 60000 /* Minimum interval between pings. A node accepts 20 pings per second. */
 #define REPORT_RETRY_US 100000
 #define REFUSALS_PAUSE_US 900000
 
@@ -80,7 +80,8 @@ static void send_begin(struct message *message, uint32_t tag)
 static void send_end(struct lapse_guard *guard, struct message *message)
 {
     wire_end(&message->writer, message->mark);
-    CHECK(!message->writer.failed); /* The limits of all members are below that of the message. */
+    /* Encoding cannot fail, because each member's size limit is below the limit of the whole message. */
+    CHECK(!message->writer.failed);
     if (!grpc_request_send(guard->stream.request, buf_slice(&message->bytes)))
         guard->stream.full = true;
     buf_free(&message->bytes);
@@ -110,7 +111,8 @@ static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enfo
     }
 }
 
-/* Returns true if all unconfirmed revisions came from pongs. The next ping confirms those. */
+/* Returns true if all unconfirmed revisions came from pongs. They need no separate acknowledgement, because the next
+ * ping confirms them. */
 static bool is_quiet(const struct lapse_guard *guard)
 {
     const struct guard_stream *stream = &guard->stream;
@@ -297,9 +299,9 @@ static uint64_t moment_ms(const struct lapse_guard *guard, int64_t at_us, int64_
     return now_ms == INT64_MAX || now_ms < past_ms ? 0 : (uint64_t)(now_ms - past_ms);
 }
 
-/* Sends recorded denials. They accompany a ping, so they cause no extra wakeup. Each set contributes at most one, so a
- * flood of distinct denials neither exceeds the nodes' rate limit nor delays those of other subjects. Denials are not
- * acknowledged, and are lost if the node fails. */
+/* Sends recorded denials. They accompany a ping, so they cause no extra wakeup. Each bucket of the denial table
+ * contributes at most one row, so a flood of distinct denials neither exceeds the nodes' rate limit nor delays the
+ * denials of other subjects. Denials are not acknowledged, and are lost if the node fails. */
 static void send_refusals(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_refusal refusal;
@@ -327,7 +329,7 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
 void guard_deregister(struct lapse_guard *guard, bool leaves_work)
 {
     struct message message;
-    guard->refusals_due_us = 0; /* This is the last opportunity to send them. */
+    guard->refusals_due_us = 0; /* This is the last opportunity to send the recorded denials. */
     send_refusals(guard, guard_now_us(guard));
     send_begin(&message, lapse_v1_SubscribeRequest_goodbye_tag);
     wire_put_uint(&message.writer, lapse_v1_Goodbye_not_ended_tag, leaves_work);
@@ -357,6 +359,6 @@ int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
     if (stream->ping_due_us < due_us)
         due_us = stream->pinged_us + PING_GAP_US;
     if ((waits || (acks_due(guard) && can_confirm(guard))) && now_us + 1000 < due_us)
-        due_us = now_us + 1000; /* Wait for new tokens. */
+        due_us = now_us + 1000; /* Wait until the rate limiter's token bucket has refilled. */
     return min_i64(due_us, send_batch(guard, now_us));
 }

@@ -78,7 +78,7 @@ int64_t guard_sessions_due_ms(const struct guard_sessions *sessions)
 
 static struct session_group **find_slot(struct guard_sessions *sessions, struct grant_id grant)
 {
-    uint64_t tail; /* These bytes are random in every grant ID. */
+    uint64_t tail; /* Use the last bytes of the grant ID as the hash, because they are random. */
     memcpy(&tail, grant.bytes + 8, sizeof tail);
     struct session_group **position = &sessions->buckets[tail % SESSION_BUCKETS];
     while (*position != NULL && grant_id_compare((*position)->grant, grant) != 0)

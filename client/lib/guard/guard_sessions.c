@@ -9,7 +9,8 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
-#define FOLLOWERS_MAX 16 /* Maximum number of successive grants considered for a session's last deadline. */
+/* Maximum number of successive grants that are followed to find out how long a session can continue. */
+#define FOLLOWERS_MAX 16
 
 void guard_sessions_init(struct guard_sessions *sessions, const struct session_options *options)
 {
@@ -29,7 +30,8 @@ void guard_sessions_free(struct guard_sessions *sessions)
 {
     for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
         while (sessions->buckets[i] != NULL) {
-            /* Take a member of the group, or else a session that is tied to it. */
+            /* Take a session of this grant, or else a session that has moved to another grant but still awaits this
+             * grant's final event. */
             struct lapse_guard_session *session = TAILQ_FIRST(&sessions->buckets[i]->sessions);
             free_session(sessions, session != NULL ? session : LIST_FIRST(&sessions->buckets[i]->ties)->session);
         }
@@ -58,7 +60,7 @@ static void cancel_callbacks(struct guard_sessions *sessions, struct lapse_guard
 struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sessions, enum session_call *call)
 {
     struct lapse_guard_session *session;
-    /* An abandoned session has no owner to call. */
+    /* Skip sessions that the application has already closed with a failure, because they receive no callbacks. */
     while ((session = TAILQ_FIRST(&sessions->calls)) != NULL && session->is_abandoned) {
         mark_unverified(sessions, session);
         free_session(sessions, session);
@@ -77,7 +79,8 @@ struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sess
 
 /* --- Warnings ----------------------------------------------------------------------------------------------------- */
 
-/* The times before the deadline at which warnings are sent. A session that starts later skips that warning. */
+/* How long before a session's deadline each warning is sent. A session skips the warnings that were due before it
+ * started. */
 static const int64_t warnings_ms[] = {5 * 60 * 1000, 60 * 1000};
 
 /* Returns the time of the next warning after `time_ms`, or INT64_MAX. */
@@ -118,7 +121,8 @@ static void warn_group(struct guard_sessions *sessions, struct session_group *gr
 
 /* --- Termination -------------------------------------------------------------------------------------------------- */
 
-/* Decrements the group's count of open sessions. The deadline of a group without any is no longer tracked. */
+/* Decrements the group's count of open sessions. When the count reaches 0, the group's deadline is no longer
+ * tracked. */
 static void decrement_open(struct guard_sessions *sessions, struct session_group *group)
 {
     if (--group->n_open == 0)
@@ -148,7 +152,7 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
     queue_callback(sessions, session, SESSION_CALL_TERMINATE);
 }
 
-/* Puts a session that is not OPEN into the set, or updates its entry. */
+/* Adds a session that is not OPEN to the set of unverified sessions, or updates its entry there. */
 static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session)
 {
     if (session->phase == SESSION_ENDING)
@@ -166,10 +170,12 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
     for (uint32_t n = 2; tie != NULL && n < LIMIT_EXPOSURE_SESSION_GRANTS; n++, tie = SLIST_NEXT(tie, in_session))
         exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){tie->group->grant});
     const struct grant_query *query = &session->query;
-    /* A query that only identifies its subject has an unchecked resource, which must not invalidate the report. */
+    /* The resource of an identity-only query was never validated. Omit an invalid resource, so that the cluster does
+     * not reject the report. */
     const bool has_resource = lapse_is_ok(printable_validate(query->resource, LIMIT_PATH, "resource", NULL));
     struct unverified_session unverified = {
-        .grants = tie == NULL ? buf_slice(&grants) : (struct slice){0}, /* Too many grants count as unknown. */
+        /* If the session has more grants than the report can list, send an empty list, which means "unknown". */
+        .grants = tie == NULL ? buf_slice(&grants) : (struct slice){0},
         .subject = query->subject,
         .resource = has_resource ? query->resource : (struct slice){0},
         .presenter = query->spiffe_id,
@@ -412,7 +418,8 @@ static void free_session(struct guard_sessions *sessions, struct lapse_guard_ses
     free(session);
 }
 
-/* Returns true if another abandoned session of the same grant loses access whenever this session would. */
+/* Returns true if another abandoned session (closed without a verified termination) of the same grant loses access
+ * whenever this session would. */
 static bool is_represented(struct lapse_guard_session *session)
 {
     const struct grant_query *own = &session->query;

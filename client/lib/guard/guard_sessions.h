@@ -40,7 +40,8 @@ struct session_group {
     size_t heap_index; /* Index in the heap, from 1; 0 if the group has no open session. */
     uint32_t n_open;
     TAILQ_HEAD(, lapse_guard_session) sessions;
-    LIST_HEAD(, session_tie) ties; /* Sessions that have moved to another grant. */
+    /* Sessions that have moved to another grant, but must still be terminated if this grant turns out to be revoked. */
+    LIST_HEAD(, session_tie) ties;
 };
 
 struct session_tie {
@@ -53,9 +54,9 @@ struct session_tie {
 /* The cause of a termination. */
 struct session_end {
     const char *reason; /* A static string. */
-    const char *detail; /* It is copied. */
+    const char *detail; /* The explanation for the user; the session keeps a copy. */
     uint64_t revision;  /* Revision of the cause; 0 for a deadline or an expired lease. */
-    uint64_t barrier;   /* The event's barrier; 0 if there is none. */
+    uint64_t barrier;   /* The barrier of the event that caused the termination; 0 if there is none. */
     bool moves;         /* The grant was not revoked, so its sessions may move to another grant. */
 };
 
@@ -84,7 +85,7 @@ struct lapse_guard_session {
     _Atomic(int64_t) until_ms; /* The grant's deadline; 0 if the session must be terminated. Read without the lock. */
     struct grant_query query;  /* The query that admitted the session. It points into `strings`. */
     const char *description;   /* Points into `strings`. */
-    uint64_t login_signer;     /* As in lapse_guard_query. */
+    uint64_t login_signer; /* ID of the node that signed the user's login certificate, or 0; see lapse_guard_query. */
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
     SLIST_HEAD(, session_tie) ties;
@@ -92,20 +93,21 @@ struct lapse_guard_session {
     int64_t warn_ms;    /* Cluster time of the next check for a warning; INT64_MAX if there is none. */
     int64_t end_ms;     /* The termination time that a warning announces. */
     enum session_phase phase;
-    struct grant_id ended_grant; /* From ENDING on, the grant that caused the termination. */
+    struct grant_id ended_grant; /* Once the session is ENDING, the grant that caused the termination. */
     const char *reason;
-    char *detail;      /* NULL until the session is ENDING. */
+    char *detail;      /* The explanation of the termination for the user; NULL until the session is ENDING. */
     int64_t ending_us; /* When the session became ENDING. */
     /* Revision that caused the termination; 0 if there is none yet (a deadline or an expired lease). */
     uint64_t revision;
-    uint64_t barrier;  /* The barrier of that revision; 0 if none is known. */
+    uint64_t barrier;  /* The barrier of `revision`; 0 if none is known. */
     uint64_t settled;  /* The last revision that was received before the session became ENDING. */
     int64_t ending_ms; /* The cluster time of `ending_us`. */
     char *failure;     /* Why the termination is not verified; NULL if no reason is known. */
     bool is_abandoned;
     struct unverified_entry *unverified; /* NULL if the session is not in the unverified set. */
-    struct session_report *last_report;  /* NULL if all of its reports are committed. */
-    unsigned calls;                      /* Pending callbacks (enum session_call); nonzero while in the list `calls`. */
+    /* The session's latest start or end report; NULL if all of its reports are committed. */
+    struct session_report *last_report;
+    unsigned calls; /* Pending callbacks (enum session_call); nonzero while in the list `calls`. */
     TAILQ_ENTRY(lapse_guard_session) in_calls;
     TAILQ_ENTRY(lapse_guard_session) in_ending;
     char strings[];
@@ -132,11 +134,15 @@ STAILQ_HEAD(session_reports, session_report);
 
 /* The behaviour that depends on the application. */
 struct session_options {
-    bool awaited;           /* The application terminates sessions; otherwise they count as terminated immediately. */
-    bool warned;            /* The application wants warnings before a deadline. */
-    bool reports_exposures; /* False for a check-only point. */
-    const char *advisory;   /* Default advisory for tool calls; borrowed; "" if there is none. */
-    int64_t end_us;         /* Termination timeout. */
+    /* If true, the guard waits for the application to terminate sessions. Otherwise sessions count as terminated
+     * immediately. */
+    bool awaited;
+    bool warned; /* The application wants warnings before a deadline. */
+    /* The guard reports unverified sessions to the cluster. It is false for a point that only checks access. */
+    bool reports_exposures;
+    /* The default description of how a tool call can bypass this point; "" if there is none. The string is borrowed. */
+    const char *advisory;
+    int64_t end_us; /* How long a session may stay ENDING before it becomes UNVERIFIED. */
     session_find find;
     void (*moved)(void *arg, struct grant_id grant, int64_t time_ms); /* Runs after a session has moved; may be NULL. */
     void *arg;                                                        /* The argument of `find` and `moved`. */
@@ -146,11 +152,11 @@ struct guard_sessions {
     struct session_options options;
     uint32_t n, n_recorded;
     struct session_group *buckets[SESSION_BUCKETS];
-    struct session_group **heap; /* Indexed from 1. */
+    struct session_group **heap; /* The groups, ordered by their next deadline or warning. Indexes start at 1. */
     size_t heap_n, heap_capacity;
     TAILQ_HEAD(, lapse_guard_session) calls;
-    TAILQ_HEAD(, lapse_guard_session) ending; /* Oldest first. */
-    uint64_t received;                        /* As in guard_state. */
+    TAILQ_HEAD(, lapse_guard_session) ending; /* The sessions in the state ENDING, oldest first. */
+    uint64_t received; /* The latest revision that was applied to the cache, as in guard_state. */
     struct guard_exposures exposures;
     struct session_reports reports, reports_in_flight;
     uint32_t n_reports, n_in_flight;
@@ -162,8 +168,8 @@ void guard_sessions_init(struct guard_sessions *sessions, const struct session_o
 void guard_sessions_free(struct guard_sessions *sessions);
 
 struct session_terms {
-    const struct grant_query *query; /* It is copied. */
-    const char *description;         /* It is copied. */
+    const struct grant_query *query; /* The query that admitted the session; the session keeps a copy. */
+    const char *description;         /* The description for the audit log; the session keeps a copy. */
     void *data;
     uint64_t login_signer;
     bool pinned, unrecorded;
@@ -184,7 +190,8 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
 /* Records that an attempt to terminate the session has failed. Does nothing for an OPEN session. */
 void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason);
 
-/* Handles a grant's final event: moves or terminates its sessions, and resolves the ties of its former sessions. */
+/* Handles a grant's final event: moves or terminates its sessions. Sessions that have already moved away are terminated
+ * if the grant was revoked, and otherwise continue. */
 void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id grant, const struct session_end *end,
                               const struct session_time *now);
 /* Starts the termination of all sessions for which `ends` returns true. */
@@ -201,9 +208,11 @@ int64_t guard_sessions_due_ms(const struct guard_sessions *sessions);
 int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
                                         const struct lapse_guard_session *session);
 
-/* Moves the sessions that were not terminated in time to UNVERIFIED. Returns the next such time, or INT64_MAX. */
+/* Marks the sessions whose termination has timed out as UNVERIFIED. Returns the time of the next timeout, or
+ * INT64_MAX. */
 int64_t guard_sessions_mark_overdue(struct guard_sessions *sessions, int64_t now_us);
-/* Returns the newest revision at whose arrival all closing sessions are now terminated or UNVERIFIED. */
+/* Returns the newest revision R for which every session that was closing when R arrived is now terminated or
+ * UNVERIFIED. */
 uint64_t guard_sessions_settled(const struct guard_sessions *sessions);
 /* Resets the revisions for a new instance, whose history may have lower revisions. */
 void guard_sessions_reset(struct guard_sessions *sessions);
@@ -216,7 +225,7 @@ struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sess
 struct session_group *session_group_find(struct guard_sessions *sessions, struct grant_id grant);
 void session_group_enter(struct guard_sessions *sessions, const struct session_grant *grant,
                          struct lapse_guard_session *session);
-/* Frees the group if it has no sessions and no ties. */
+/* Frees the group if it has no sessions, and no moved session still awaits its grant's final event. */
 void session_group_drop(struct guard_sessions *sessions, struct session_group *group);
 void session_group_set_due(struct guard_sessions *sessions, struct session_group *group, int64_t due_ms);
 /* Removes the group from the heap, so that its deadline is no longer tracked. */
@@ -229,7 +238,7 @@ void session_ties_drop(struct guard_sessions *sessions, struct lapse_guard_sessi
 
 /* Returns the longest prefix of `text` that a node accepts, with at most `max` bytes. `text` may be NULL. */
 struct slice session_text(const char *text, size_t max, bool is_prose);
-/* These queue a report, unless the session is unrecorded. */
+/* These functions queue a session's report for the cluster, unless the session is unrecorded. */
 void session_report_begin(struct guard_sessions *sessions, struct lapse_guard_session *session);
 void session_report_end(struct guard_sessions *sessions, struct lapse_guard_session *session,
                         const struct lapse_guard_session_result *end, struct slice failure, int64_t time_ms);
@@ -241,8 +250,8 @@ const struct session_report *session_reports_take(struct guard_sessions *session
 void session_reports_conclude(struct guard_sessions *sessions, uint64_t sequence, bool must_retry);
 /* Queues the reports in flight again. Call it for a new stream. */
 void session_reports_requeue(struct guard_sessions *sessions);
-/* Reports the open sessions again. Call it for a new instance, because the cluster removes sessions with their
- * instance. */
+/* Reports the open sessions again. Call it after registering as a new instance, because the cluster removes the
+ * sessions of the previous instance. */
 void session_reports_resend_starts(struct guard_sessions *sessions);
 void session_reports_free(struct guard_sessions *sessions);
 

@@ -47,9 +47,10 @@ uint64_t guard_state_ping(struct guard_state *state, int64_t now_us)
     return sequence;
 }
 
-/* Updates cluster time from a pong. The latest value wins, not the lowest bound, because cluster time can jump forward
- * when the whole cluster restarts. A pong that does not renew the lease never sets the time back, because that cluster
- * may not have established its time yet while an older lease is still valid. */
+/* Updates cluster time from a pong. The latest value is used even if an earlier pong gave a tighter bound, because
+ * cluster time can jump forward when the whole cluster restarts. A pong that does not renew the lease never sets the
+ * time back: a restarted cluster may not have established its time yet, while the guard's older lease is still
+ * valid. */
 static void update_cluster_time(struct guard_state *state, int64_t time_us, int64_t sent_us, bool is_renewed)
 {
     if (time_us <= 0 || (state->time_us != 0 && sent_us < state->time_at_us) ||
@@ -108,7 +109,7 @@ void guard_state_hash(struct guard_state *state, uint64_t epoch, uint64_t revisi
     known->has_hash = true;
 }
 
-/* Returns whether an event or progress mark is valid here. It must follow a complete snapshot of the same epoch. */
+/* Returns whether an event or progress message is valid now. Both must follow a complete snapshot of the same epoch. */
 static bool follows_snapshot(const struct guard_state *state, uint64_t epoch)
 {
     return state->complete && !state->resyncing && epoch == state->epoch;

@@ -31,29 +31,33 @@ struct guard_known {
 };
 
 enum guard_history {
-    GUARD_HISTORY_CONTINUES, /* The epoch matches. The stream's revisions are checked separately. */
-    GUARD_HISTORY_RESTORED,  /* A later, signed epoch. This instance and its cache must be replaced. */
-    GUARD_HISTORY_EARLIER,   /* The epoch is earlier than the known epoch. */
-    GUARD_HISTORY_UNSIGNED   /* A later epoch without a valid signature. */
+    /* The node's epoch equals the known epoch. The stream's revisions are checked separately. */
+    GUARD_HISTORY_CONTINUES,
+    /* The cluster was restored: its epoch is later and has a valid signature. The guard must empty its cache and
+     * register as a new instance. */
+    GUARD_HISTORY_RESTORED,
+    GUARD_HISTORY_EARLIER, /* The epoch is earlier than the known epoch. */
+    GUARD_HISTORY_UNSIGNED /* A later epoch without a valid signature. */
 };
 
 #define GUARD_PINGS 8u /* Maximum number of pings in flight. A pong for an older ping is ignored. */
 
 /* Any module may read this struct, but only guard_state.c writes it. */
 struct guard_state {
-    bool connected; /* A stream is admitted. */
+    bool connected; /* A node has accepted the registration on the current stream. */
     bool complete;  /* The cache contains a complete snapshot and all later events up to `revision`. */
     bool resyncing; /* The cache is complete, and the snapshot that will replace it is being received. */
     bool fenced;
     uint64_t epoch, revision;    /* The position of the cache, at which a new stream resumes. */
     uint64_t received, enforced; /* The revisions that may be acknowledged, on this and later streams. */
-    struct guard_known known;    /* Kept across instances. */
+    /* The latest known position in the cluster's history. It is kept when the guard registers as a new instance. */
+    struct guard_known known;
     int64_t valid_until_us;      /* Expiry of the lease (exclusive); 0 if there is no lease. */
-    int64_t last_contact_us;            /* Send time of the latest ping that renewed the lease; 0 if there was none. */
+    int64_t last_contact_us;     /* Send time of the latest ping that renewed the lease; 0 if there was none. */
     int64_t time_us, time_at_us; /* At `time_at_us`, cluster time was at most `time_us`; 0 if unknown. */
     uint64_t next_ping;
     struct {
-        uint64_t sequence; /* 0 if the pong has arrived or the stream was lost. */
+        uint64_t sequence; /* The ping's sequence number; 0 if its pong has arrived or the stream was lost. */
         int64_t sent_us;
     } pings[GUARD_PINGS];
 };
@@ -100,7 +104,9 @@ enum guard_phase guard_state_phase(const struct guard_state *state, int64_t now_
 /* Returns an upper bound of cluster time at `now_us`, rounded up to milliseconds. Returns INT64_MAX if cluster time is
  * unknown, so that every deadline counts as passed. */
 int64_t guard_state_time_ms(const struct guard_state *state, int64_t now_us);
-int64_t guard_state_staleness_ms(const struct guard_state *state, int64_t now_us); /* Since `last_contact_us`, or -1. */
-int64_t guard_state_valid_for_ms(const struct guard_state *state, int64_t now_us); /* 0 unless DECIDING. */
+/* Returns the time since `last_contact_us`, or -1 if the lease was never renewed. */
+int64_t guard_state_staleness_ms(const struct guard_state *state, int64_t now_us);
+/* Returns the time until the lease expires, or 0 if the phase is not DECIDING. */
+int64_t guard_state_valid_for_ms(const struct guard_state *state, int64_t now_us);
 
 #endif

@@ -20,12 +20,15 @@
  * respond to it with this error. */
 #define PREVIEW_NODE_ERROR "the first message must be the point's registration"
 #define FAILED_PAUSE_MS 5000
-/* Round trips to the distant node that the remaining lease must cover. A move gets half of that time. */
+/* The guard moves to another node only if its remaining lease covers this many round trips to the more distant of the
+ * two nodes. The move may use half of the remaining lease. */
 #define MOVE_TRIPS 6
 /* Consecutive RESOURCE_EXHAUSTED errors, over a few seconds, after which the node counts as overloaded. */
 #define FULL_REFUSALS 8
-#define PING_RETRY_US 100000  /* Minimum delay of the next ping after a pong without a renewal. */
-#define PING_RETRY_DIVISOR 12 /* That delay is otherwise the remaining lease divided by this number. */
+#define PING_RETRY_US 100000 /* Minimum delay of the next ping after a pong without a renewal. */
+/* After a pong without a renewal, the next ping is delayed by the remaining lease divided by this number, but at least
+ * by PING_RETRY_US. */
+#define PING_RETRY_DIVISOR 12
 
 static int64_t lease_us(const struct lapse_guard *guard)
 {
@@ -122,7 +125,7 @@ static void handle_grant_event(struct lapse_guard *guard, const struct lapse_eve
         guard->callbacks.on_grant(guard->arg, grant);
 }
 
-/* A node sends these events only if a report of this guard may resolve an exposure. */
+/* Handles an event about an exposure. A node sends it only if a report from this guard may resolve that exposure. */
 static void handle_exposure_event(struct lapse_guard *guard, const struct lapse_event *event)
 {
     pthread_mutex_lock(&guard->lock);
@@ -249,7 +252,7 @@ static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_me
     guard->stream.lease_renewed_us = guard_now_us(guard);
 }
 
-/* Applies a progress mark. During a snapshot, a mark only shows that the node is alive. */
+/* Applies a progress message. During a snapshot, the message only shows that the node is alive. */
 static void handle_progress(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
 {
     if (!guard->state.complete || guard->state.resyncing)
@@ -280,8 +283,8 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
             stream->lease_renewed_us = guard->state.last_contact_us;
         stream->renewal_deadline_us = stream->late_us = 0;
     } else {
-        /* All points of a node get such a pong when the node is busiest, so points with a long remaining lease retry
-         * less often. */
+        /* A busy node sends pongs without a renewal to all its points at once. To reduce its load, points with a long
+         * remaining lease retry less often. */
         int64_t now_us = guard_now_us(guard), part_us = (guard->state.valid_until_us - now_us) / PING_RETRY_DIVISOR;
         stream->ping_due_us = min_i64(stream->ping_due_us, now_us + max_i64(part_us, PING_RETRY_US));
     }
@@ -351,7 +354,8 @@ static void handle_membership(struct lapse_guard *guard, struct lapse_bytes byte
 
 static void handle_message(struct lapse_guard *guard, const struct guard_message *message)
 {
-    /* The membership follows the registration at once, before a resync may have arrived. */
+    /* Ignore the membership message here, because the node sends it right after the registration and before any
+     * resync. */
     if (message->membership.len == 0)
         guard->stream.settled = guard->stream.admitted;
     if (message->has_ended)
@@ -464,7 +468,7 @@ static void record_close_reason(struct lapse_guard *guard, enum lapse_code code,
     const struct guard_stream *stream = &guard->stream;
     struct lapse_error why;
     if (guard->state.fenced)
-        return; /* The message is already set. */
+        return; /* The guard's status message has already been set. */
     if (code == LAPSE_INVALID_ARGUMENT && strcmp(message, PREVIEW_NODE_ERROR) == 0)
         message = "the node runs " PREVIEW_RELEASE ": " PREVIEW_MIGRATION;
     if (stream->fault.code != LAPSE_OK)
@@ -553,7 +557,7 @@ bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
 {
     struct lapse_guard *guard = arg;
     int64_t now_us = guard_now_us(guard), left_us = 1000 * guard_state_valid_for_ms(&guard->state, now_us);
-    /* Without a valid lease, a move risks nothing. */
+    /* Without a valid lease the guard denies all access anyway, so a move to another node risks nothing. */
     if (guard->closing || guard->state.resyncing || guard->staging != NULL ||
         (left_us > 0 && left_us < MOVE_TRIPS * trip_us))
         return false;

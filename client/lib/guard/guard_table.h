@@ -16,7 +16,7 @@ struct guard_bucket {
 struct guard_table {
     struct guard_garbage garbage;
     uint64_t mask;
-    uint32_t links; /* The index of the entries' link that this table uses. */
+    uint32_t links; /* Selects which of each entry's two chain links this table uses. */
     struct guard_bucket buckets[];
 };
 
@@ -30,7 +30,7 @@ struct guard_cache {
     bool shared;
     struct guard_record **by_id; /* Hash table with chaining. */
     uint32_t id_mask;
-    uint32_t n_records; /* Includes the placeholders of missing parents. */
+    uint32_t n_records; /* Number of records, including the placeholders for parent grants that have not arrived. */
     uint32_t n_known, n_seen, grants_max;
     uint64_t refused;
     struct guard_garbage garbage;

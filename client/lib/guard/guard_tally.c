@@ -10,7 +10,7 @@
 struct guard_tally *guard_tally_new(void)
 {
     struct guard_tally *tally = aligned_alloc(GUARD_LINE, sizeof *tally);
-    CHECK(tally != NULL); /* Abort like mem_alloc. */
+    CHECK(tally != NULL); /* Abort if the allocation failed, as mem_alloc does. */
     memset(tally, 0, sizeof *tally);
     CHECK(pthread_mutex_init(&tally->lock, NULL) == 0);
     tally->ledger = use_ledger_new();
@@ -32,7 +32,7 @@ void guard_tally_free(struct guard_tally *tally)
 uint32_t guard_thread_slot(void)
 {
     static _Atomic(uint32_t) n_slots;
-    static _Thread_local uint32_t slot; /* The slot plus 1; 0 until it is assigned. */
+    static _Thread_local uint32_t slot; /* This thread's counter slot plus 1; 0 until a slot is assigned. */
     if (slot == 0)
         slot = atomic_fetch_add_explicit(&n_slots, 1, memory_order_relaxed) % GUARD_THREAD_SLOTS + 1;
     return slot - 1;
@@ -42,7 +42,7 @@ void guard_tally_list(struct guard_tally *tally, struct guard_entry *entry, int6
 {
     struct guard_back *back = guard_back(entry);
     if (atomic_exchange(&entry->is_listed, true))
-        return; /* Another thread has listed the entry. */
+        return; /* Another thread has already queued the entry for collection. */
     _Atomic(struct guard_entry *) *first = &tally->lists[guard_thread_slot()].first;
     struct guard_entry *next = atomic_load_explicit(first, memory_order_relaxed);
     back->tally = tally;
@@ -52,7 +52,8 @@ void guard_tally_list(struct guard_tally *tally, struct guard_entry *entry, int6
     while (!atomic_compare_exchange_weak(first, &next, entry));
 }
 
-/* Adds uses to the ledger, or records their loss. Call it under the lock. */
+/* Adds uses to the ledger of unreported uses. If they do not fit, it records that uses were lost. Call it under the
+ * lock. */
 static void add_to_ledger(struct guard_tally *tally, struct grant_id grant, uint64_t count, int64_t first_ms,
                           int64_t last_ms)
 {
@@ -110,7 +111,7 @@ static void collect_entry(struct guard_tally *tally, struct guard_entry *entry)
     empty_cell(&entry->use, &count, &last_ms);
     for (uint32_t slot = 0; busy != 0 && slot < GUARD_THREAD_SLOTS; slot++)
         empty_cell(&tally->cells[slot * LIMIT_GUARD_BUSY_GRANTS + busy - 1], &count, &last_ms);
-    if (count == 0) /* The previous collection took the use that listed the entry. */
+    if (count == 0) /* The count is 0 if the previous collection already included the use that queued this entry. */
         return;
     if (busy == 0 && count >= LIMIT_GUARD_BUSY_USES)
         assign_column(tally, entry);
@@ -124,7 +125,7 @@ static void collect_all(struct guard_tally *tally)
     for (uint32_t slot = 0; slot < GUARD_THREAD_SLOTS; slot++)
         for (struct guard_entry *entry = atomic_exchange(&tally->lists[slot].first, NULL), *next; entry != NULL;
              entry = next) {
-            /* Read it first, because a check can list the entry again once it is collected. */
+            /* Read the link first, because a check can queue the entry again as soon as it is collected. */
             next = guard_back(entry)->next_listed;
             collect_entry(tally, entry);
         }

@@ -21,7 +21,8 @@
 #define GUARD_THREAD_SLOTS 64u
 
 struct guard_tally {
-    /* GUARD_THREAD_SLOTS rows of LIMIT_GUARD_BUSY_GRANTS cells; NULL until a grant is busy. Unwritten pages use no memory. */
+    /* Per-thread use counters: GUARD_THREAD_SLOTS rows of LIMIT_GUARD_BUSY_GRANTS cells. NULL until a grant is heavily
+     * used. Unwritten pages use no memory. */
     struct guard_use_cell *cells;
     struct {
         _Alignas(GUARD_LINE) _Atomic(struct guard_entry *) first;
@@ -36,8 +37,8 @@ struct guard_tally {
 
     pthread_mutex_t lock; /* Protects the remaining members. */
     struct use_ledger *ledger;
-    int64_t collected_ms; /* All uses up to this cluster time are in the ledger. */
-    int64_t lost_ms;      /* Time of the latest use that did not fit into the ledger. */
+    int64_t collected_ms; /* All uses up to this cluster time have been collected into the ledger of unreported uses. */
+    int64_t lost_ms;      /* Time of the latest use that was dropped because the ledger of unreported uses was full. */
 };
 
 struct guard_tally *guard_tally_new(void);
@@ -59,8 +60,8 @@ static inline void guard_tally_count(struct guard_tally *tally, const struct gua
     struct guard_use_cell *cell =
         busy == 0 ? &entry->use : &tally->cells[guard_thread_slot() * LIMIT_GUARD_BUSY_GRANTS + busy - 1];
     atomic_store_explicit(&cell->last_ms, time_ms, memory_order_relaxed);
-    /* A collection clears `is_listed` before it reads the count. So it either collects this use, or the entry is listed
-     * again. */
+    /* A collection clears `is_listed` before it reads the count. Either that collection includes this use, or the entry
+     * is queued again for the next collection. */
     atomic_fetch_add(&cell->count, 1);
     if (!atomic_load(&entry->is_listed))
         guard_tally_list(tally, entry, time_ms);

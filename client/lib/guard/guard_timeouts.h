@@ -11,17 +11,17 @@
 
 #include "base/minmax.h"
 
-/* Maximum admission timeout, unless the lease is longer. It equals the default lease, because the node may be
- * unusable. */
+/* Maximum time to wait for a node to accept the registration, unless the lease is longer. It is no longer than the
+ * default lease, because the node may be unusable. */
 #define GUARD_TIMEOUT_US_MAX (3 * 1000000ll)
 
 /* Initialize it with zeros. */
 struct guard_timeouts {
-    uint32_t given_up; /* Number of consecutive admissions that timed out. */
-    int64_t took_us;   /* Duration of the last admission. */
+    uint32_t given_up; /* Number of consecutive registrations that timed out. */
+    int64_t took_us;   /* How long the last successful registration took. */
 };
 
-/* Returns the admission timeout, measured from the opening of the stream. */
+/* Returns how long to wait for a node to accept the registration, measured from the opening of the stream. */
 static inline int64_t guard_admission_timeout_us(const struct guard_timeouts *timeouts, int64_t lease_us)
 {
     int64_t wait_us = lease_us > 2 * timeouts->took_us ? lease_us : 2 * timeouts->took_us;

@@ -31,11 +31,11 @@ static bool share_take(const struct guard_entry *entry)
 struct wanted {
     struct grant_id grant;
     int64_t deadline_ms;
-    char requester[LIMIT_PRINCIPAL + 1]; /* As in struct grant_query. */
+    char requester[LIMIT_PRINCIPAL + 1]; /* The principal that requested a token's grant, as in struct grant_query. */
 };
 
 static void permit_use(const struct guard_view *view, int64_t deadline_ms, int64_t now_us,
-                   struct lapse_guard_decision *decision)
+                       struct lapse_guard_decision *decision)
 {
     int64_t left_ms = deadline_ms - guard_state_time_ms(&view->state, now_us);
     decision->permit = true;
@@ -154,7 +154,8 @@ static lapse_result use_counted(struct lapse_guard *guard, const struct lapse_gu
     struct timespec until = clock_moment_after(timeout_ms == 0 ? USE_TIMEOUT_DEFAULT_MS : timeout_ms);
     struct guard_use use = {.grant = wanted->grant, .count = guard->settings.use_share};
     lapse_result result = consume_uses(guard, &use, &until, error);
-    /* If fewer uses remain than a share, the store consumes none and returns RESOURCE_EXHAUSTED. Retry with one use. */
+    /* The guard requests several uses in advance (`use_share`). If fewer remain, the store consumes none and returns
+     * RESOURCE_EXHAUSTED, so retry with one use. */
     if (use.count > 1 && (result.code == LAPSE_RESOURCE_EXHAUSTED || result.code == LAPSE_FAILED_PRECONDITION)) {
         use = (struct guard_use){.grant = wanted->grant, .count = 1};
         result = consume_uses(guard, &use, &until, error);
@@ -221,7 +222,7 @@ static void apply_result(struct lapse_guard *guard, struct guard_use *use, const
         return;
     }
     if (result->code == LAPSE_OK) {
-        /* The caller gets one use of the share, and the rest remains for later callers. */
+        /* The caller gets one of the uses that were consumed in advance, and the rest remain for later callers. */
         struct guard_entry *entry = guard_cache_get(guard->cache, use->grant);
         if (entry != NULL)
             atomic_fetch_add_explicit(guard_entry_share(entry), use->count - 1, memory_order_relaxed);

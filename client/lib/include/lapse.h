@@ -102,7 +102,7 @@ struct lapse_call_info {
     const char *request_id;
     const char *method; /* For example "/lapse.v1.Grants/Revoke". */
     enum lapse_code code;
-    uint32_t duration_ms; /* Includes all retries. */
+    uint32_t duration_ms; /* Duration of the call, including all retries. */
 };
 typedef void (*lapse_call_info_cb)(void *arg, const struct lapse_call_info *info);
 

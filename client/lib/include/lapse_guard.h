@@ -54,7 +54,8 @@ struct lapse_guard_history {
     uint8_t recovery_key[32]; /* The cluster's public recovery key; all zeros if it has none. */
 };
 
-/* A location where an enforcement point's work runs, and where a later process can find that work. */
+/* A place, such as a host or a database server, where the sessions of an enforcement point run and where a later
+ * process can find them. */
 struct lapse_guard_location {
     const char *pattern; /* One of the patterns in `scope`. */
     /* For example a host and state directory, or a database server and role; one line of at most 256 bytes. Two processes
@@ -76,8 +77,8 @@ struct lapse_guard_options {
     /* Maximum number of cached grants. Further grants are denied, which lapse_guard_status.message reports. Default:
      * 1,000,000. */
     uint32_t grants_max;
-    /* Number of uses that lapse_guard_use consumes with one round trip. Uses that remain when the grant or the guard
-     * terminates are lost. Default: 1. */
+    /* Number of uses that lapse_guard_use consumes in advance with one round trip. Uses that the application has not
+     * spent when the grant or the guard terminates are lost. Default: 1. */
     uint32_t use_share;
     /* The sessions that this point terminates when access ends. All values but NONE require on_terminate_session. Use ALWAYS
      * only if no work can continue while this process is dead or frozen: the application only forwards data, and calls
@@ -91,19 +92,22 @@ struct lapse_guard_options {
     /* How long sessions continue after the lease has expired; at most 30 days. Default: `max_work_ms` if that is set, and
      * otherwise 30 days. It must be 0 if sessions are terminated when the lease expires. */
     uint32_t max_stale_ms;
-    /* The locations that on_scan covers. A scan resolves an absent instance's exposure only for the patterns whose locations
-     * it shares with that instance. */
+    /* The locations that on_scan covers. A scan resolves the exposure of an absent process only for the patterns for
+     * which both processes have registered the same locations. */
     const struct lapse_guard_location *locations;
     size_t n_locations;
-    /* The longest time for which work can continue after the point has lost control of it, from 1 s to 30 days. The cluster
-     * attests an exposure when this time has passed, and for an absent instance also `max_stale_ms`. Default: no limit. */
+    /* The longest time for which a session's work can continue after the point has lost control of it, from 1 s to 30
+     * days. The cluster attests an exposure when this time has passed. If the point's process is absent, the cluster
+     * also waits for `max_stale_ms`. Default: no limit. */
     uint32_t max_work_ms;
-    /* A session that is still open this long after on_terminate_session becomes an exposure. Default: 2000. With ALWAYS the
-     * maximum is 10,000, and a revocation waits this much longer if the point is unreachable. */
+    /* If a session is still open when this time has passed since on_terminate_session, it becomes an exposure. Default:
+     * 2000. If `termination` is ALWAYS, the maximum is 10,000, and this timeout is added to the time that a revocation
+     * waits for an unreachable point. */
     uint32_t terminate_timeout_ms;
     /* The longest time for which this machine may be stopped together with all its clocks, for example during a live
-     * migration; at most 10,000. A revocation waits this much longer if the point is unreachable, and grants expire here
-     * this much before their deadlines. On x86-64, the guard detects a plain pause without this option. Default: 0. */
+     * migration; at most 10,000. This time is added to a revocation's wait for an unreachable point, and subtracted
+     * from the deadlines of grants at this point. On x86-64, the guard detects a plain pause without this option.
+     * Default: 0. */
     uint32_t pause_ms;
     /* The last value that on_head gave to an earlier process, or empty. If the cluster's audit log does not contain that
      * head, history was lost or altered, and the guard is FAILED until it finds a node that has it. */
@@ -152,7 +156,8 @@ struct lapse_guard_termination {
     const char *reason;
     const char *detail; /* The explanation for the user, for example "laptop lost"; "" if there is none. */
     int64_t left_ms;    /* In on_warn_session, the time until the termination; otherwise 0. */
-    uint64_t revision;  /* The revision of the change that caused it; 0 for a deadline or an expired lease. */
+    /* The revision of the change that caused the termination; 0 for a deadline or an expired lease. */
+    uint64_t revision;
 };
 
 /* Each member may be NULL. The callbacks run on the guard's own thread, one at a time, and must not block. `arg` is the
@@ -180,9 +185,10 @@ struct lapse_guard_callbacks {
     /* Receives the guard's position in the history, at most once a second and when the guard is closed. Store it durably,
      * and pass it to the next process in lapse_guard_options.history. */
     void (*on_history)(void *arg, const struct lapse_guard_history *history);
-    /* The application must scan all `locations` for the work of other instances, and call lapse_guard_scan_complete when it
-     * has succeeded. Only what it observes after this callback is evidence. The guard requests a scan after each snapshot
-     * and when a related instance has terminated, one at a time, and only while it is DECIDING. */
+    /* The application must scan all `locations` for sessions that other processes of an enforcement point have left,
+     * and call lapse_guard_scan_complete when the scan has succeeded. Only observations made after this callback count
+     * as evidence. The guard requests a scan after each snapshot and when a related process has terminated. It requests
+     * one scan at a time, and only while it is DECIDING. */
     void (*on_scan)(void *arg);
 };
 
@@ -237,7 +243,8 @@ struct lapse_guard_query {
     /* For a login's certificate, the N in its issuer's common name, "Lapse login signer of node N"; otherwise 0. If that
      * node is not a member of the cluster, the query is denied with SIGNER_REMOVED, and its sessions are terminated. */
     uint64_t login_signer;
-    /* If true, a permitted check is not recorded as a use of its grant. Set it if the result admits no access. */
+    /* If true, a permitted check is not recorded as a use of its grant. Set it if the application will not allow any
+     * access based on this check. */
     bool dry_run;
     /* If true, the guard only verifies the identity and records no use. Nothing in the query may be locked. A token's grant
      * must be active and its binding must match, but its resource, actions and uses are ignored. */
@@ -259,7 +266,8 @@ struct lapse_guard_decision {
     const char *verdict;
     char subject[257]; /* The canonical subject of `grant` or of the token; "" if unknown. */
     char grant[27];    /* The ID of the grant that allows the access or came closest to it; "" if there is none. */
-    uint64_t epoch;    /* With `revision`, the position of the cache. */
+    /* `epoch` and `revision` are the position in the cluster's history up to which the cache was current. */
+    uint64_t epoch;
     uint64_t revision;
     int64_t staleness_ms; /* Time since the last contact with the cluster; -1 if there was none. */
     /* Time until the grant's deadline or the lease's expiry, whichever is first; 0 for a denial. The grant can be revoked
@@ -308,9 +316,9 @@ struct lapse_guard_session_options {
     void *data;              /* Owned by the application; see lapse_guard_session_data. */
     bool pinned;             /* If true, the session moves only by lapse_guard_session_move. */
     bool unrecorded;         /* If true, the session is not reported to the cluster. Use it for many short sessions. */
-    /* A scan has found this work, which an earlier process admitted under `grant`. While the guard is DECIDING, the session
-     * starts even if the decision is a denial, and on_terminate_session follows at once. A failed termination then becomes
-     * an exposure of this session. Requires `grant` and on_terminate_session. */
+    /* Set this for a session that a scan has found, and that an earlier process admitted under `grant`. While the guard
+     * is DECIDING, the session starts even if the decision is a denial, and on_terminate_session then follows at once.
+     * A failed termination becomes an exposure of this session. Requires `grant` and on_terminate_session. */
     bool adopts;
 };
 
@@ -333,7 +341,8 @@ void *lapse_guard_session_data(const struct lapse_guard_session *session);
 bool lapse_guard_session_is_valid(struct lapse_guard_session *session);
 
 struct lapse_guard_session_status {
-    const char *end_reason; /* As lapse_guard_termination.reason, or NULL if the session may continue. */
+    /* Why the session must be terminated (see lapse_guard_termination.reason), or NULL if it may continue. */
+    const char *end_reason;
     /* Time until the session's deadline, including the known grants to which it will move; 0 if it must be terminated. A
      * watchdog process can enforce this and lapse_guard_status.sessions_valid_for_ms while the guard's process is frozen. */
     int64_t left_ms;
@@ -385,7 +394,7 @@ struct lapse_guard_status {
     /* These two strings are valid until the same thread calls lapse_guard_get_status again, for any guard. */
     const char *message;           /* The current problem; "" if there is none. */
     const char *endpoint;          /* The current or last node; "" before the first connection. */
-    uint64_t epoch, revision;      /* The position of the cache. */
+    uint64_t epoch, revision;      /* The position in the cluster's history up to which the cache is current. */
     int64_t staleness_ms;          /* Time since the last contact with the cluster; -1 if there was none. */
     int64_t valid_for_ms;          /* Time until the lease expires. */
     int64_t sessions_valid_for_ms; /* Time until all sessions must be terminated, unless the lease is renewed. */
@@ -393,11 +402,14 @@ struct lapse_guard_status {
     /* Counters since the guard was opened. The first two are approximate. */
     uint64_t checks_permitted, checks_denied;
     uint64_t resyncs, reconnects, registrations;
-    bool history_rejected; /* The guard is FAILED because the cluster's history does not continue its own. */
+    /* The guard is FAILED because the cluster's history does not continue from the last position that the guard
+     * received. */
+    bool history_rejected;
     /* The cluster has not committed the current set of unverified sessions. Keep the record of an abandoned session until
      * this is false, so that a successor's scan finds it after a crash. */
     bool has_unreported_exposures;
-    bool is_locked; /* The guard is FENCED by a lock on this point, so no successor takes over its work. */
+    /* The guard is FENCED because this enforcement point is locked, so no other process takes over its sessions. */
+    bool is_locked;
 };
 
 /* Fills `status`, which owns no memory. Takes a lock. */

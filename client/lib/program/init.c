@@ -10,7 +10,8 @@
 #include "base/check.h"
 #include "base/clock.h"
 
-/* How long process 1 waits for orphans. It equals TimeoutStopSec of lapse-proxy.service. */
+/* How long process 1 waits for orphans after the command has exited. It equals TimeoutStopSec of
+ * lapse-proxy.service. */
 #define ORPHANS_MS 30000
 
 void init_run_as_pid_one(void)

@@ -19,8 +19,8 @@ bool program_exists(const char *name);
  * frees the array. The strings are borrowed. */
 char **program_environment(const char *const *variables);
 
-/* Starts argv[0] in the front's process group, with `variables` added to the environment. If it cannot be executed, the
- * child prints an error and exits with one of the codes above. */
+/* Starts argv[0] in the process group of the process that the user started, with `variables` added to the environment.
+ * If it cannot be executed, the child prints an error and exits with PROGRAM_NOT_RUN or PROGRAM_NOT_FOUND. */
 lapse_result program_start(char *const *argv, const char *const *variables, pid_t *pid,
                            struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -35,7 +35,8 @@ static int wait_for_supervisor(pid_t supervisor, const sigset_t *signals)
     }
 }
 
-/* Runs the front process. If the supervisor is killed, this process adopts its children and cleans up. */
+/* Runs the front process, which is the supervisor's parent. If the supervisor is killed, this process adopts its
+ * children and cleans up. */
 static int front_run(pid_t supervisor, const sigset_t *signals, const struct supervisor_job *job, void *arg)
 {
     int status = wait_for_supervisor(supervisor, signals);
@@ -60,7 +61,7 @@ static void init_supervisor(pid_t front)
     signal(SIGTTOU, SIG_IGN); /* Allow writing to the terminal from a background process group. */
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     (void)prctl(PR_SET_PDEATHSIG, FRONT_GONE);
-    if (getppid() != front) /* The front process died before PR_SET_PDEATHSIG. */
+    if (getppid() != front) /* The supervisor's parent died before PR_SET_PDEATHSIG took effect. */
         (void)raise(FRONT_GONE);
 }
 

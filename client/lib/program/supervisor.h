@@ -28,7 +28,9 @@ int supervisor_run(const struct supervisor_job *job, const void *arg);
 /* --- In the supervisor -------------------------------------------------------------------------------------------- */
 
 struct supervisor_event {
-    int signal;  /* 0 after a timeout or supervisor_wake. The death of the front process is reported as SIGTERM. */
+    /* The signal that arrived, or 0 after a timeout or supervisor_wake. The death of the supervisor's parent is
+     * reported as SIGTERM. */
+    int signal;
     bool by_key; /* The terminal sent the signal, so the program has received it too. */
 };
 /* Waits at most `at_most_ms` for a signal or for supervisor_wake. */

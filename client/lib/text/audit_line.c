@@ -89,8 +89,9 @@ static const struct kind {
     const char *name;
     enum audit_line_kind kind;
     const struct codec_message *message;
-    size_t offset;                                                           /* Offset in struct audit_line. */
-    bool (*check)(const struct audit_line *line, struct lapse_error *error); /* May be NULL. */
+    size_t offset; /* Offset in struct audit_line. */
+    /* Additional validation of the parsed line; may be NULL. */
+    bool (*check)(const struct audit_line *line, struct lapse_error *error);
 } kinds[] = {{"record", AUDIT_LINE_RECORD, &schema_audit_record, offsetof(struct audit_line, record), check_record},
              {"head", AUDIT_LINE_HEAD, &schema_signed_head, offsetof(struct audit_line, head), check_head},
              {"header", AUDIT_LINE_HEADER, &schema_audit_header, offsetof(struct audit_line, header), check_header},

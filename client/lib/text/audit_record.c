@@ -21,7 +21,7 @@ static lapse_result append_string(struct buf *out, const char *text)
     return buf_append(out, text, strlen(text));
 }
 
-/* Writes the record's members; the object stays open for the readable form. */
+/* Writes the record's members, and leaves the JSON object open so that the member "readable" can follow. */
 static lapse_result put_members(const struct lapse_audit_record *record, struct buf *out)
 {
     struct buf bytes;
