@@ -88,7 +88,7 @@ def name_of(column):
 
 
 def ratios(ours, theirs):
-    """Returns ours / theirs for each round that has both. Omits rounds in which theirs is not positive, as a lateness can be."""
+    """Returns `ours` / `theirs` for each round that has both figures. Omits rounds in which `theirs` is zero or negative."""
     return [ours[number] / theirs[number] for number in sorted(ours) if theirs.get(number, 0) > 0]
 
 

@@ -3,7 +3,7 @@
 import shutil
 import subprocess
 
-# Run, set of samples, title.
+# Each plot of a distribution, as (run, set of samples, title).
 DISTRIBUTIONS = (
     ("revocation-3", "last", "time from a revocation to the last of 3 watchers"),
     ("revocation-300", "last", "time from a revocation to the last of 300 watchers"),
@@ -13,7 +13,7 @@ DISTRIBUTIONS = (
     ("expiry", "burst_lateness", "delay of the expiry event, 10,000 deadlines in one second"),
     ("failover-kill", "committed_after", "revocations committed after kill -9 of the leader"),
 )
-# Run, series, title.
+# Each plot over time, as (run, series, title).
 SERIES = (
     ("failover-kill", "committed", "revocations committed around kill -9 of the leader"),
     ("failover-freeze", "committed", "revocations committed around SIGSTOP of the leader"),

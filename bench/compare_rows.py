@@ -39,7 +39,7 @@ class Row:
 
 
 def floor_of(*names, stat="p50"):
-    """Returns a function that sums a statistic over the named sample sets of the floor's report."""
+    """Returns a function that sums a statistic over the named sample sets of the report of the scenario `floor`."""
     def read(report):
         sets = [report.get("samples", {}).get(name) for name in names]
         return sum(s[stat] for s in sets) if all(s and s.get("n") for s in sets) else None

@@ -17,8 +17,8 @@
 
 #define EXIT_USAGE 64
 #define NODE_FLAGS_MAX 16
-/* Bounds of the item duration in a running cluster, where a killed run leaves its items. The minimum allows for node
- * failures and several elections. */
+/* Bounds of the duration of the benchmark's grants in a running cluster, where they remain if the run is killed. The
+ * minimum allows for node failures and several elections. */
 #define ITEM_MS_MIN 120000u
 #define ITEM_MS_MAX (24u * 3600 * 1000)
 /* A point needs one descriptor for its connection, and one for a connection that it is closing. */
@@ -384,7 +384,8 @@ static int run_command_line(struct command_line *line)
     if (!lapse_is_ok(result)) {
         fprintf(stderr, "lapse-bench: %s (%s)\n", error.message, lapse_code_name(error.code));
         (void)fflush(NULL);
-        _exit(EXIT_FAILURE); /* Clients that the scenario left open may still be running. */
+        /* Skip the exit handlers, because clients that the scenario left open may still be running. */
+        _exit(EXIT_FAILURE);
     }
     return written ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -33,7 +33,7 @@ def percentile(samples, percent):
 
 
 def start_agents(agents):
-    """Starts the agents that are not running. Each has one seed, so it connects to that node."""
+    """Starts the agents that are not running. Each is configured with one node, so it connects to that node."""
     for agent in agents:
         if agent.process is None:
             agent.start()

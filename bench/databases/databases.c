@@ -21,8 +21,9 @@ static void name_process(const struct databases *databases, struct process *proc
 
 /* ---- PgBouncer */
 
-/* With `server_lifetime = 0`, each session gets a new backend, as it does directly and through the proxy. A new backend has a page
- * fault for each part of the shared buffers that it first reads, which a backend of an earlier round would not have. */
+/* Starts PgBouncer. With `server_lifetime = 0`, each session gets a new backend, as it does with a direct connection
+ * and through the proxy. This keeps the comparison fair: a new backend has a page fault for each part of the shared
+ * buffers that it first reads, and a reused backend does not. */
 static lapse_result bouncer_start(struct databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE];

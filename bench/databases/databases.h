@@ -13,7 +13,8 @@
 #include "bench/harness/process.h"
 #include "bench/harness/system.h"
 
-/* Items cycle through 1,000 subjects and 200 resources (bench/lapse/cluster_items.c). */
+/* Returns the i-th item whose grant has the same subject and resource as item 0. Items cycle through 1,000 subjects and
+ * 200 resources (bench/lapse/cluster_items.c). */
 #define DATABASES_ITEM(i) ((i)*1000u)
 #define DATABASES_CONNINFO_SIZE (4 * PROCESS_PATH_SIZE)
 
@@ -21,7 +22,7 @@ enum database_way { DATABASE_DIRECT, DATABASE_PGBOUNCER, DATABASE_PROXY, DATABAS
 
 struct databases {
     const struct system *system;
-    /* The caller sets these and `system`. `scale` is pgbench's scale factor, in units of 100,000 rows. */
+    /* The caller sets these members and `system`. `scale` is pgbench's scale factor, in units of 100,000 rows. */
     uint32_t connections_max, scale;
     char dir[PROCESS_PATH_SIZE], programs[PROCESS_PATH_SIZE / 2];
     uint16_t ports[DATABASE_LOGGED];
@@ -40,7 +41,7 @@ void databases_conninfo(const struct databases *databases, enum database_way way
 struct pgbench_load {
     const char *protocol; /* "simple" or "prepared". */
     uint32_t clients;
-    uint32_t seconds; /* 0: only a few transactions, as a functional check. */
+    uint32_t seconds; /* Duration of the run; 0 runs only a few transactions, as a functional check. */
 };
 struct pgbench_outcome {
     double per_s;

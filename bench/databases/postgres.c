@@ -30,7 +30,7 @@
 
 struct unprivileged {
     const char *dir;
-    uid_t user; /* 0: keep the current user. */
+    uid_t user; /* The user as which the server runs; 0 keeps the current user. */
     gid_t group;
 };
 
@@ -54,7 +54,7 @@ static void drop_privileges(void *arg)
                 as->dir);
         _exit(126);
     }
-    prctl(PR_SET_PDEATHSIG, SIGKILL); /* Changing the user clears this setting. */
+    prctl(PR_SET_PDEATHSIG, SIGKILL); /* Set the parent-death signal again, because changing the user clears it. */
 }
 
 lapse_result postgres_run_as(const struct databases *databases, struct process *process, char *const *args,

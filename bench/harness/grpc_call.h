@@ -28,10 +28,10 @@ enum h2_flag { H2_ACK = 1, H2_END_STREAM = 1, H2_END_HEADERS = 4, H2_PADDED = 8,
 
 struct grpc_call {
     struct grpc_call *next; /* Next call in its bucket, or in the waiting, failed or spare list. */
-    uint32_t id;            /* 0 until the call is sent. */
+    uint32_t id;            /* The HTTP/2 stream ID; 0 until the call is sent. */
     bool open;              /* The client's side of the stream stays open. */
     const char *path;
-    grpc_response_callback answer; /* Set for a unary call. */
+    grpc_response_callback answer; /* The response callback of a unary call; NULL for a stream. */
     struct grpc_stream_handler handler;
     void *arg;
     uint32_t timeout_ms;
@@ -54,7 +54,7 @@ struct grpc_link {
     void *closed_arg;
     uv_timer_t redial, tick, later;
     struct lapse_error why;         /* LAPSE_OK unless this side dropped the connection. */
-    struct system_limited *limited; /* May be NULL. */
+    struct system_limited *limited; /* Collects the delays that the server's rate limits have caused; may be NULL. */
 
     /* State of the current connection. */
     nghttp2_hd_deflater *deflater;

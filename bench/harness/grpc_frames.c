@@ -187,7 +187,7 @@ static void handle_data(struct grpc_link *link, struct grpc_call *call, size_t f
     if (call == NULL)
         return;
     if (call->answer != NULL) {
-        /* The prefix isn't needed: END_STREAM marks the end of the only message. */
+        /* Skip the gRPC length prefix, because END_STREAM marks the end of the only message. */
         size_t skip = call->received < GRPC_PREFIX ? GRPC_PREFIX - call->received : 0;
         skip = skip < bytes.len ? skip : bytes.len;
         if (!lapse_is_ok(buf_append(&call->message, bytes.data + skip, bytes.len - skip)))

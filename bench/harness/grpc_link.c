@@ -125,7 +125,8 @@ static void on_tick(uv_timer_t *timer)
                 continue;
             grpc_frames_reset(link, call->id);
             grpc_call_end(link, call, &late);
-            next = link->buckets[i]; /* The callback may have started other calls. */
+            /* Restart at the head of the bucket, because the callback may have started other calls. */
+            next = link->buckets[i];
         }
     if (!more)
         CHECK(uv_timer_stop(timer) == 0);
@@ -405,7 +406,8 @@ lapse_result grpc_link_call_sync(struct bench_loop *loop, struct grpc_link *link
     struct query query = {link, path, message, timeout_ms, answer, bench_gate_new(), {0}};
     bench_gate_expect(query.gate, 1);
     bench_loop_call(loop, start_query, &query);
-    while (!bench_gate_wait(query.gate, timeout_ms)) /* The call times out by itself, and uses `query` until then. */
+    /* Keep waiting, because the call uses `query` until it completes or reaches its own timeout. */
+    while (!bench_gate_wait(query.gate, timeout_ms))
         uv_sleep(1);
     bench_gate_free(query.gate);
     return query.error.code == LAPSE_OK ? lapse_ok() : lapse_fail(error, query.error.code, "%s", query.error.message);

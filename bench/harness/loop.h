@@ -15,7 +15,7 @@ struct bench_loop;
 
 /* Starts the thread. `name` (up to 15 characters) is shown by top and perf. */
 struct bench_loop *bench_loop_start(const char *name);
-/* Stops the thread. Close all other handles of the loop first, because it waits for them. Accepts NULL. */
+/* Stops the thread. Close all other handles of the loop first, because this function waits for them. Accepts NULL. */
 void bench_loop_stop(struct bench_loop *loop);
 
 /* Returns the libuv loop, for code that runs on its thread. */

@@ -40,7 +40,7 @@ struct pacer *pacer_new(uv_loop_t *loop, void (*due)(void *arg), void *arg)
 
 void pacer_set(struct pacer *pacer, int64_t at_ns)
 {
-    /* Zero would disarm the timer. */
+    /* Never set a time of zero, which would disarm the timer. */
     struct itimerspec moment = {.it_value = {at_ns / 1000000000, at_ns > 0 ? at_ns % 1000000000 : 1}};
     CHECK(timerfd_settime(pacer->fd, TFD_TIMER_ABSTIME, &moment, NULL) == 0);
 }

@@ -306,7 +306,8 @@ struct socket *socket_dial(uv_loop_t *loop, const struct socket_target *target, 
     socket_->arg = arg;
     buf_init(&socket_->out, OUT_MAX);
     socket_->fd = socket(target->address.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    CHECK(socket_->fd >= 0); /* descriptors_raise has raised the limit. */
+    /* Creating the socket cannot fail for lack of descriptors, because descriptors_raise has raised the limit. */
+    CHECK(socket_->fd >= 0);
     (void)setsockopt(socket_->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     CHECK(uv_poll_init_socket(loop, &socket_->poll, socket_->fd) == 0);
     socket_->poll.data = socket_;

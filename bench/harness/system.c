@@ -56,8 +56,9 @@ lapse_result system_make_items(struct system *system, struct bench_loop *loop, u
         result = writer_pool_wait(pool, TIMEOUT_MS, error);
     }
     progress_end();
-    writer_pool_close(pool);                      /* The pool may access `writes` until it is closed. */
-    system->limited = (struct system_limited){0}; /* Setup is not measured. */
+    writer_pool_close(pool); /* The pool may access `writes` until it is closed. */
+    /* Reset the counts of rate-limited calls, because the setup is not measured. */
+    system->limited = (struct system_limited){0};
     free(writes);
     return result;
 }

@@ -24,7 +24,7 @@
 #define SYSTEM_NODES_MAX 7
 
 enum system_can {
-    SYSTEM_CAN_EXPIRE = 1,    /* Items can have their own deadline. */
+    SYSTEM_CAN_EXPIRE = 1,    /* Items (grants or keys) can have their own deadline. */
     SYSTEM_CAN_FAIL_OVER = 2, /* Writes resume automatically after the leader dies. */
     SYSTEM_CAN_WATCH = 4,
     SYSTEM_CAN_PARTITION = 8 /* system_kind.cut is supported. */
@@ -34,38 +34,41 @@ struct system_kind;
 
 /* Calls that the system's own limits delayed or rejected. If there are any, the results reflect those limits. */
 struct system_limited {
-    uint64_t waited, refused; /* Numbers of calls. */
-    uint64_t waited_ms;       /* Total delay. */
+    uint64_t waited, refused; /* Numbers of calls that were delayed, and that were rejected. */
+    uint64_t waited_ms;       /* Total delay of the delayed calls. */
     char refusal[200];        /* Message of the first rejection. */
 };
 
-/* The first member of each kind's own struct. kind->start fills it. */
+/* A system under test. It is the first member of each implementation's own struct, and kind->start fills it. */
 struct system {
     const struct system_kind *kind;
     uint32_t n_nodes;
-    struct process nodes[SYSTEM_NODES_MAX]; /* Empty for a running cluster (--endpoints). */
+    /* The nodes' processes; empty if the benchmark uses a running cluster (--endpoints). */
+    struct process nodes[SYSTEM_NODES_MAX];
     char dir[PROCESS_PATH_SIZE];
     char version[64]; /* For example "3.4.23". */
     char flags[512];  /* The flags with which a node was started, for the report. */
     const char *tuning;
-    const char *note; /* A finding that each report about this system includes; may be NULL. */
-    /* First item that watchers do not watch, if the kind supports that; 0: none. Set it before use. */
+    const char *note; /* A remark that each report about this system includes; may be NULL. */
+    /* Items from this number on cause no events at watchers, if the system supports that; 0 if all items are watched.
+     * Set it before use. */
     uint32_t quiet_from;
-    struct system_limited limited; /* Owned by the writers' loop while it runs. Only some kinds fill it. */
+    /* Counts of rate-limited calls, which only some systems report. The writers' loop owns them while it runs. */
+    struct system_limited limited;
     int64_t ready_ns; /* bench_now_ns at which the last restarted node accepted calls again; 0 if unknown. */
 };
 
-struct system_writer; /* Each kind defines these types. */
+struct system_writer; /* Each system's implementation defines these types. */
 struct system_watcher;
 struct system_subscriber;
 
 struct system_options {
-    uint32_t nodes;        /* From 1 to SYSTEM_NODES_MAX. */
-    const char *tuning;    /* One of kind->tunings. */
-    const char *program;   /* NULL: search this build and then PATH. */
+    uint32_t nodes;        /* Number of nodes, from 1 to SYSTEM_NODES_MAX. */
+    const char *tuning;    /* Name of the configuration variant; one of kind->tunings. */
+    const char *program;   /* Path of the server program; with NULL, this build and then PATH are searched. */
     char *const *flags;    /* Additional flags for every node; NULL-terminated; may be NULL. */
     const char *endpoints; /* A running cluster ("host:port,host:port"); NULL: start a cluster. */
-    uint32_t item_ms;      /* With endpoints: leftover items expire after this time. */
+    uint32_t item_ms;      /* With `endpoints`, the items that a run leaves in the cluster expire after this time. */
     /* Lapse with endpoints: directory with ca.pem, operator.pem, operator.key, ...; otherwise NULL. */
     const char *credentials;
     const char *metrics; /* Lapse with endpoints: each node's HTTP address, in the same order; may be NULL. */
@@ -82,12 +85,13 @@ typedef void (*system_gone)(void *arg, uint32_t item);
 struct system_kind {
     const char *name;           /* As in --system, for example "etcd". */
     const char *package;        /* The package to install if the system is missing, for example "etcd-server". */
-    const char *const *tunings; /* NULL-terminated; the first is "default". */
+    const char *const *tunings; /* Names of the configuration variants, terminated by NULL. The first is "default". */
     unsigned can;               /* Bits of enum system_can. */
-    bool is_failover_only;      /* It supports only `failover`, on a cluster that the benchmark starts. */
-    uint32_t rate_max;          /* Maximum revocations per second in `failover`; 0: no limit. */
-    int64_t ttl_ms_min;         /* The shortest supported TTL; 0: any. */
-    int64_t ttl_ms_step;        /* A TTL must be a multiple of this; 0: any. */
+    /* The system supports only the scenario `failover`, on a cluster that the benchmark starts. */
+    bool is_failover_only;
+    uint32_t rate_max;   /* Maximum revocations per second in `failover`; 0: no limit. */
+    int64_t ttl_ms_min;  /* The shortest supported TTL; 0 if there is no minimum. */
+    int64_t ttl_ms_step; /* A TTL must be a multiple of this value; 0 if any TTL is allowed. */
 
     /* Returns true if the system's programs and libraries are installed. */
     bool (*is_installed)(void);
@@ -132,19 +136,19 @@ struct system_kind {
                                   struct lapse_error *error);
     void (*watchers_close)(struct system_watcher *watchers);
 
-    /* Opens one watcher that starts at `node`, and moves to another node without losing events when that node fails.
-     * It calls `gone` on any thread. NULL if the kind's ordinary watchers move like this. */
+    /* Opens one watcher that starts at `node`, and moves to another node without losing events when that node fails. It
+     * calls `gone` on any thread. NULL if the watchers of watchers_open already fail over in this way. */
     lapse_result (*subscriber_open)(struct system *system, uint32_t node, system_gone gone, void *arg,
                                     struct system_subscriber **subscriber, struct lapse_error *error);
     void (*subscriber_close)(struct system_subscriber *subscriber);
 };
 
-/* All kinds, NULL-terminated, with Lapse first. A peer whose client library was missing at build time is included, but
- * its is_installed returns false. */
+/* All systems that can be measured, terminated by NULL, with Lapse first. A system whose client library was missing at
+ * build time is included, but its is_installed returns false. */
 extern const struct system_kind *const system_kinds[];
 const struct system_kind *system_find(const char *name);
 
-/* Returns whether the kind stores the item outside the watched range (system->quiet_from). */
+/* Returns whether the item is stored outside the watched range (system->quiet_from), so that it causes no events. */
 static inline bool system_is_quiet(const struct system *system, uint32_t item)
 {
     return system->quiet_from != 0 && item >= system->quiet_from;

@@ -12,12 +12,13 @@
 
 struct receipt_log {
     struct watcher_times *times;
-    _Atomic int64_t *at_ns; /* Indexed by item; 0 if no event has arrived. */
+    _Atomic int64_t *at_ns; /* Arrival time of each item's event, indexed by item; 0 if no event has arrived. */
 };
 
 struct node_watchers {
     struct system_watcher *watchers;
-    struct system_subscriber *subscriber; /* Used instead of `watchers`. */
+    /* A subscriber that fails over by itself, which is used instead of `watchers` if it is set. */
+    struct system_subscriber *subscriber;
     bool is_open, awaited;
 };
 
@@ -147,7 +148,8 @@ static void read_event_count(void *arg)
     count->events = count->times->events;
 }
 
-/* Recounts only if enough events have arrived that none may be missing, because counting a million items is slow. */
+/* Recounts the missing events only if enough events have arrived that the count could be 0, because counting a million
+ * items is slow. */
 static void recount_if_due(struct missing_count *now, uint64_t *counted_at)
 {
     bench_loop_call(now->times->loop, read_event_count, now);
@@ -171,7 +173,7 @@ lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uin
         recount_if_due(&now, &counted_at);
         if (bench_now_ns() - checked_ns > RECOUNT_INTERVAL_NS) {
             checked_ns = bench_now_ns();
-            /* Events of other items don't count. */
+            /* Count per item, because events of items outside the awaited range must be ignored. */
             bench_loop_call(times->loop, count_missing, &now);
             counted_at = now.events;
             if (now.missing < missing_before)

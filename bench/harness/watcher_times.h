@@ -30,8 +30,9 @@ void watcher_times_await(struct watcher_times *times, uint32_t node, bool awaite
  * `timeout_ms`, or on a signal. Sets `*missing` to the number of missing (watcher, item) pairs. */
 lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t timeout_ms,
                                 uint64_t *missing, struct lapse_error *error) LAPSE_MUST_USE;
-/* These return when the first and the last awaited watcher received the item, or 0 if none has (first) or not all have
- * (last). Call them only for items that have been waited for. */
+/* These functions return when the first and the last awaited watcher received the item's event. The first time is 0 if
+ * no watcher has received it, and the last time is 0 unless all have. Call them only for items that have been waited
+ * for. */
 int64_t watcher_times_first_ns(const struct watcher_times *times, uint32_t item);
 int64_t watcher_times_last_ns(const struct watcher_times *times, uint32_t item);
 

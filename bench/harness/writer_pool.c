@@ -23,11 +23,12 @@ struct attempt {
 
 /* An incomplete write. It stays in the list until it is acknowledged, and is freed after its last attempt. */
 struct operation {
-    struct operation *next, **link; /* `link` is NULL if it is not in the list. */
+    struct operation *next, **link; /* `link` is NULL if the write is not in the list. */
     struct writer_pool *pool;
     struct writer_pool_write *write;
     struct attempt attempts[SYSTEM_NODES_MAX];
-    uint32_t n_open, node, failures; /* `node` is tried next; `failures` counts this round over all nodes. */
+    /* `node` is tried next. `failures` counts the failed attempts in the current pass over all nodes. */
+    uint32_t n_open, node, failures;
     int64_t asked_ns;
 };
 

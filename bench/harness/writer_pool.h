@@ -19,7 +19,7 @@ enum writer_pool_verb { WRITER_POOL_END = 0, WRITER_POOL_MAKE };
 struct writer_pool_write {
     uint32_t item;
     enum writer_pool_verb verb;
-    int64_t ttl_ms; /* For WRITER_POOL_MAKE. */
+    int64_t ttl_ms; /* The TTL of the item that a WRITER_POOL_MAKE write creates. */
     /* Scheduled start of a paced write, from which its latency is measured. */
     int64_t due_ns;
     /* Time of the first attempt; 0 if not sent. */
@@ -42,8 +42,8 @@ void writer_pool_stay_at(struct writer_pool *pool, uint32_t node);
 /* From now on a write is retried only at the node where it started. Call it only between sets of writes. */
 void writer_pool_pin(struct writer_pool *pool);
 /* From now on a write is sent again while earlier attempts are unanswered: after 100 ms, and later after a tenth of its
- * age. A request that a failed leader has lost then does not cost a client's timeout. Call it only between sets of
- * writes. */
+ * age. If a failed leader has lost a request, the measurement then does not include a client's timeout. Call it only
+ * between sets of writes. */
 void writer_pool_resend(struct writer_pool *pool);
 /* Returns the node where the next write starts. Call it after writer_pool_wait(). */
 uint32_t writer_pool_stays_at(const struct writer_pool *pool);

@@ -16,7 +16,8 @@
 
 static bool is_installed(void)
 {
-    return true; /* If lapsed is missing, cluster_nodes_begin reports the path that it tried. */
+    /* Always report Lapse as installed. If lapsed is missing, cluster_nodes_begin reports the path that it tried. */
+    return true;
 }
 
 /* Revokes this run's items in a running cluster. Writes that were in flight may arrive late, so it repeats until it has
@@ -174,8 +175,9 @@ static lapse_result status_of(struct lapse_client *client, struct lapse_cluster_
     return lapse_cluster_status(client, NULL, STATUS_MS, status, NULL);
 }
 
-/* Returns the position of the leader among the endpoints, or 0. Node IDs do not help, because a replaced node has a new
- * one. A partitioned leader may still report that it leads, so the higher term counts. */
+/* Returns the position of the leader among the endpoints, or 0. Node IDs do not identify a position, because a replaced
+ * node has a new ID. A partitioned leader may still report that it leads, so the node with the higher term is
+ * chosen. */
 static uint32_t find_leader(struct cluster *cluster, uint32_t timeout_ms)
 {
     uint64_t term = 0;
@@ -211,7 +213,7 @@ static lapse_result wait_for_leader(struct system *system, uint32_t *node, struc
     return result;
 }
 
-/* Waits until `client`'s node has applied what the cluster had committed when this began. */
+/* Waits until `client`'s node has applied all entries that the cluster had committed at the start of the wait. */
 static lapse_result catch_up(struct cluster *cluster, struct lapse_client *client, struct lapse_error *error)
 {
     struct cluster_wait wait = cluster_wait_begin("a restarted node to catch up");

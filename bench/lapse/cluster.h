@@ -24,7 +24,7 @@ extern const struct system_kind kind_lapse;
 
 /* --- For scenarios that are specific to Lapse --------------------------------------------------------------------- */
 
-/* The endpoints and credentials of one of the users listed above. In cluster_user(), `node` 0 selects all nodes. */
+/* The endpoints and credentials of one of the benchmark's users. In cluster_user(), `node` 0 selects all nodes. */
 struct cluster_user {
     char endpoints[SYSTEM_NODES_MAX * 64];
     char certificate[PROCESS_PATH_SIZE], key[PROCESS_PATH_SIZE], ca_file[PROCESS_PATH_SIZE];
@@ -35,7 +35,7 @@ struct cluster_user {
 #define CLUSTER_POINTS_EACH 4000u
 void cluster_user(const struct system *system, const char *name, uint32_t node, struct cluster_user *user);
 
-/* The subject, resource and action of an item's grant. */
+/* Buffer size for the subject, resource or action of a benchmark grant. */
 #define CLUSTER_TEXT_SIZE 64
 #define CLUSTER_ACTION "connect"
 #define CLUSTER_RESOURCES "lapse-bench/" /* Prefix of the items' resources. */
@@ -52,7 +52,8 @@ void cluster_set_wait(struct system *system, enum lapse_wait wait);
 /* Gives each writer that is opened from now on enough connections for `n` concurrent revocations. */
 void cluster_set_waiting_calls(struct system *system, uint32_t n);
 
-/* Followers use their shortest timeout for a silent leader only after they have run for a minute. */
+/* How long a new cluster must run before a failover is measured. Followers use their shortest timeout for a silent
+ * leader only after they have run for a minute. */
 #define CLUSTER_SETTLE_S 65
 
 #endif

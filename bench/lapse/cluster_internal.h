@@ -25,13 +25,15 @@ struct cluster {
     char pki[PROCESS_PATH_SIZE]; /* Directory of the certificates. */
     char *const *flags;          /* The caller's flags for every node. */
     bool keep, is_ours;          /* `is_ours`: the benchmark started the cluster. */
-    struct partition *partition; /* NULL if the nodes use loopback. */
+    struct partition *partition; /* The network namespaces in which the nodes run; NULL if the nodes use loopback. */
     char host[SYSTEM_NODES_MAX][48];
     uint16_t client_port[SYSTEM_NODES_MAX], peer_port[SYSTEM_NODES_MAX], http_port[SYSTEM_NODES_MAX];
-    struct socket_target http[SYSTEM_NODES_MAX]; /* For a running cluster, set only with --metrics. */
+    /* The nodes' HTTP addresses. For a running cluster, they are set only with --metrics. */
+    struct socket_target http[SYSTEM_NODES_MAX];
     struct lapse_client *admin;
     struct lapse_client *endpoint_clients[SYSTEM_NODES_MAX]; /* One operator client for each endpoint. */
-    struct ssl_ctx_st *tls[CLUSTER_ROLES];         /* Roles that share an identity have the same pointer. */
+    /* The TLS context of each role. Roles that share an identity have the same pointer. */
+    struct ssl_ctx_st *tls[CLUSTER_ROLES];
     /* The writer identities of a cluster that the benchmark started. They are used in turn, because the memory for one
      * requester's grants is limited. The first is also in `tls`. */
     struct ssl_ctx_st *writers[CLUSTER_WRITERS];
@@ -75,12 +77,16 @@ lapse_result cluster_set_up(struct cluster *cluster, struct lapse_error *error) 
 void cluster_default_client(const struct cluster *cluster, const char *name, struct cluster_user *user);
 /* Returns the node, from 1, at an endpoint that a client of cluster_user() reports. */
 uint32_t cluster_node_at(const struct cluster *cluster, const char *endpoint);
-/* A client selects its node at random, so it is restarted until it has reached the intended one. */
+/* The attempts to connect a client to a given node. A client selects its node at random, so it is restarted until it
+ * has reached the intended node. */
 struct cluster_placement {
     uint32_t attempts;
-    bool accepts_any_node; /* Set when a node of a running cluster is not reached, because it may be distant or down. */
+    /* Set when the intended node of a running cluster cannot be reached, for example because it is distant or down. Any
+     * node is accepted then. */
+    bool accepts_any_node;
 };
-/* Counts a failed attempt. Fails after too many attempts on a cluster that was started here. */
+/* Counts a failed attempt to reach the intended node. Fails after too many attempts on a cluster that the benchmark
+ * started. */
 lapse_result cluster_placement_retry(struct cluster *cluster, struct cluster_placement *placement, const char *what,
                                      struct lapse_error *error) LAPSE_MUST_USE;
 

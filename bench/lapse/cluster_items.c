@@ -7,8 +7,8 @@
 #include "base/check.h"
 #include "bench/lapse/cluster_internal.h"
 
-/* These numbers are typical of a company. The store's indexes should have neither one entry for all items nor one entry
- * per item. */
+/* Numbers of distinct subjects and resources, which are typical of a company. The store's indexes should have neither
+ * one entry for all items nor one entry per item. */
 #define SUBJECTS 1000u
 #define RESOURCES 200u
 
@@ -61,7 +61,7 @@ void cluster_ticket(const struct cluster *cluster, uint32_t item, char ticket[CL
 bool cluster_ticket_parse(const struct cluster *cluster, struct slice ticket, uint32_t *item)
 {
     uint32_t number = 0;
-    size_t at = sizeof cluster->run; /* The position after the dash. */
+    size_t at = sizeof cluster->run; /* The item number starts after the run's name and a dash. */
     if (ticket.len <= at || memcmp(ticket.data, cluster->run, at - 1) != 0)
         return false;
     for (; at < ticket.len; at++) {

@@ -11,9 +11,11 @@
 
 #define POLL_US 10000
 #define CALL_MS 2000
-/* A node that was just repaired may reject clients for a few seconds. */
+/* Attempts, per node, to connect a client to a given node. Many are needed, because a node that was just repaired may
+ * reject clients for a few seconds. */
 #define ATTEMPTS_PER_NODE 500
-/* A healthy node is missed with a probability below e^-12. */
+/* Attempts, per node, to connect a client to a given node of a running cluster. A healthy node is missed with a
+ * probability below e^-12. */
 #define ATTEMPTS_PER_RUNNING_NODE 12
 #define WRITERS "spiffe://bench.lapse/workload/writer*"
 

@@ -14,7 +14,7 @@ struct system_subscriber {
     struct lapse_watch *watch;
     system_gone gone;
     void *arg;
-    atomic_uint node; /* 0 while it is not connected. */
+    atomic_uint node; /* The node to which the subscriber is connected; 0 while it is not connected. */
 };
 
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)

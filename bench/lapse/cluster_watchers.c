@@ -18,10 +18,11 @@
 #define TIMEOUT_MS 120000
 /* How many connections of one principal a node accepts by default. */
 #define WATCHERS_PER_NODE 4096u
-/* Frequent progress messages for thousands of idle watchers would affect the results. */
+/* Interval of progress messages. It is long, because frequent messages for thousands of idle watchers would affect the
+ * results. */
 #define PROGRESS_MS 60000
 
-/* lapse.v1.WatchResponse, Event, Grant, Progress and WatchCreated */
+/* Field numbers of lapse.v1.WatchResponse, Event, Grant, Progress and WatchCreated. */
 enum {
     WATCH_EPOCH = 1,
     WATCH_EVENT = 2,
@@ -38,7 +39,7 @@ struct watcher {
     struct system_watcher *all;
     struct grpc_link *link;
     void *arg;
-    uint32_t node; /* The node that it connects to. */
+    uint32_t node; /* The node to which this watcher connects. */
     bool n_ready;
     uint64_t epoch, revision; /* The position after which to resume; 0: the current position. */
 };
@@ -49,8 +50,9 @@ struct system_watcher {
     struct bench_gate *gate;
     system_gone gone;
     struct socket_target targets[SYSTEM_NODES_MAX];
-    uint32_t node, n, n_open;   /* `n_open` counts the watchers that have a link. */
-    struct lapse_error trouble; /* The latest failure. The loop's thread owns it while it runs. */
+    uint32_t node, n, n_open; /* `n_open` counts the watchers that have a link. */
+    /* The latest failure of any watcher. The loop's thread owns this member while it runs. */
+    struct lapse_error trouble;
     struct watcher each[];
 };
 
@@ -263,7 +265,7 @@ static void on_closed(void *arg)
 static void close_all(void *arg)
 {
     struct system_watcher *all = arg;
-    /* A watcher that was never established still owes its step of the gate. */
+    /* Count down the gate for each watcher that was never established, because the gate still waits for it. */
     for (uint32_t i = 0; i < all->n_open; i++)
         mark_established(&all->each[i]);
     bench_gate_expect(all->gate, all->n_open);

@@ -34,11 +34,12 @@ struct write {
 struct system_writer {
     struct cluster *cluster;
     struct bench_loop *loop;
-    struct grpc_link *links[CLUSTER_ROLES]; /* Roles that share an identity have the same link. */
+    /* The connection of each role. Roles that share an identity have the same connection. */
+    struct grpc_link *links[CLUSTER_ROLES];
     /* One link for each of the cluster's writer identities. The first is also in `links`. */
     struct grpc_link *requesters[CLUSTER_WRITERS];
     uint32_t n_requesters;
-    /* Further connections of the operator. A node limits the concurrent calls of each one. */
+    /* Further connections of the operator, because a node limits the concurrent calls on each connection. */
     struct grpc_link **revokers;
     uint32_t n_revokers;
     struct buf message;
@@ -149,7 +150,8 @@ void cluster_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_
     cluster_ticket(writer->cluster, item, ticket);
     cluster_item_subject(item, subject);
     if (system_is_quiet(&writer->cluster->system, item))
-        snprintf(resource, sizeof resource, CLUSTER_QUIET_RESOURCE); /* Outside the watched scope. */
+        /* Use a resource outside the watched scope, so that the grant causes no events at watchers. */
+        snprintf(resource, sizeof resource, CLUSTER_QUIET_RESOURCE);
     else
         cluster_item_resource(item, resource);
     if (ttl_ms <= 0)

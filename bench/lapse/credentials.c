@@ -247,7 +247,8 @@ lapse_result credentials_set_up(const char *endpoints, const char *pki, const ch
         result = read_principals(directory, principals, error);
     if (lapse_is_ok(result))
         result = set_roles(client, principals, true, error);
-    /* As the cluster's only policy, this one would reject the requests of all other principals. */
+    /* Apply the benchmark's policy only if the cluster has other policies. As the only policy, it would reject the
+     * requests of all other principals. */
     if (lapse_is_ok(result) && has_policies)
         result = apply_policy(client, principals[0], error);
     lapse_client_free(client);

@@ -10,13 +10,14 @@
 #include "client/lib/guard/guard_internal.h"
 
 #define READY_MS 60000
-/* Up to this number each guard has its own thread, as it would on its own machine. */
+/* If there are at most this many guards, each has its own thread, as it would on its own machine. */
 #define THREADS_MAX 9u
 
 struct item {
     const char *grant;
     uint32_t number;
-    atomic_uint remaining; /* Guards that still permit the item, plus its open sessions. */
+    /* Number of guards that still permit the item's grant, plus the number of its open sessions. */
+    atomic_uint remaining;
     _Atomic int64_t last_permit_ns;
 };
 
@@ -29,8 +30,10 @@ struct session {
 struct point {
     struct guarded *guarded;
     struct lapse_guard *guard;
-    atomic_bool is_placed;    /* The callbacks of a guard that may still be discarded record nothing. */
-    int64_t denying_since_ns; /* When its lease expired; 0 while it decides. Used by the guard's thread. */
+    /* The guard has connected to its intended node. Until then it may be discarded, so its callbacks record nothing. */
+    atomic_bool is_placed;
+    /* When the guard's lease expired; 0 while the lease is valid. Used by the guard's thread. */
+    int64_t denying_since_ns;
 };
 
 struct guarded {
@@ -157,7 +160,8 @@ static uint32_t find_free_index(const struct guarded *guarded, uint32_t node)
     return i < guarded->options.points ? i : guarded->options.points;
 }
 
-/* Starts one more guard. A guard selects its node at random, so it is replaced until that node needs another one. */
+/* Starts one more guard. A guard selects its node at random, so it is restarted until it connects to a node that needs
+ * another guard. */
 static lapse_result point_place(struct guarded *guarded, struct client_thread *thread, uint32_t number,
                                 struct cluster_placement *placement, struct lapse_error *error)
 {

@@ -11,7 +11,7 @@ struct guarded;
 
 struct guarded_options {
     uint32_t points;
-    uint32_t lease_ms; /* 0: the guard's default. */
+    uint32_t lease_ms; /* Lease of each guard; 0 selects the default. */
     uint32_t first, n; /* The items, whose grants must be active. */
 };
 

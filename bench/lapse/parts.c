@@ -14,7 +14,8 @@
 #define RESTARTED_S 1.0
 
 static const struct {
-    const char *name, *metric, *what; /* `metric` is NULL if this process measures the part. */
+    /* `metric` is NULL if this process measures the latency component, and not the nodes. */
+    const char *name, *metric, *what;
 } kinds[] = {
     {"network", "lapse_peer_round_trip_seconds", "network: round trip between two nodes"},
     {"disk", "lapse_log_sync_seconds", "disk: sync of a node's log"},
@@ -25,7 +26,7 @@ static const struct {
 
 /* One node's counts, in the buckets of struct histogram. */
 struct reading {
-    double started_s; /* Start time of its process; 0 if its metrics cannot be read. */
+    double started_s; /* Start time of the node's process; 0 if its metrics cannot be read. */
     uint64_t buckets[ARRAY_LEN(kinds)][REPORT_BUCKETS];
 };
 

@@ -10,8 +10,8 @@
 #include "client/lib/guard/guard_internal.h"
 
 #define READY_MS 120000
-/* Number of points in a process that register concurrently. Thousands of real hosts register at once, but they do not
- * share a CPU. */
+/* Number of points in a process that register concurrently. Thousands of real hosts can register at once, but unlike
+ * these points they do not share a CPU. */
 #define AT_ONCE 16u
 /* Above this number, the points share one thread. Real points each have a machine, whereas separate threads here would
  * evict each other's CPU caches. */
@@ -29,7 +29,9 @@ struct point {
 
 struct lapse_points {
     struct point *here;
-    struct lapse_points_counts counts; /* Counts the points in `here`, unless this process is a host. */
+    /* Counts the points that run in this process, unless this is a child process that reports to its parent
+     * (points_host.h). */
+    struct lapse_points_counts counts;
     struct points_host **hosts;
     uint32_t n, n_hosts;
 };
@@ -90,7 +92,8 @@ lapse_result lapse_points_open_here(const struct cluster_user *user, uint32_t fi
     struct lapse_points *points = *out = mem_calloc(1, sizeof *points);
     struct client_thread *thread = NULL;
     lapse_result result = n > THREADS_MAX || counts != NULL ? client_thread_new(&thread, error) : lapse_ok();
-    /* The points start with a stored membership, as they do with a state directory. Only the first ones confirm it. */
+    /* The points start with a stored membership, as they do with a state directory. Only the first points have to
+     * confirm the membership with the nodes. */
     char membership_file[] = P_tmpdir "/lapse-bench-members-XXXXXX";
     struct cluster_user stored = *user;
     const int fd = mkstemp(membership_file);
@@ -119,7 +122,7 @@ static void point_user(const struct system *system, uint32_t first, struct clust
     cluster_user(system, name, 0, user);
 }
 
-/* Waits until `n` points are ready. A host exits if one of its points cannot register. */
+/* Waits until `n` points are ready. A child process exits if one of its points cannot register. */
 static lapse_result hosts_wait(struct lapse_points *points, uint32_t n, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();

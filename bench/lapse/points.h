@@ -18,7 +18,7 @@ struct lapse_points_counts {
 
 struct lapse_points_options {
     uint32_t n;
-    uint32_t lease_ms;         /* 0: the guards' default. */
+    uint32_t lease_ms;         /* Lease of each guard; 0 selects the default. */
     uint32_t each_process_max; /* Maximum number of points per process; 0: POINTS_HOST_MAX. */
 };
 

@@ -12,7 +12,7 @@
 
 struct points_host {
     struct process process;
-    struct lapse_points_counts *shared; /* Shared memory of both processes. */
+    struct lapse_points_counts *shared; /* Counters in memory that the benchmark shares with the child process. */
 };
 
 /* --- the benchmark's side ----------------------------------------------------------------------------------------- */
@@ -41,7 +41,7 @@ static lapse_result start_host(struct points_host *host, const struct cluster_us
 lapse_result points_host_open(const struct cluster_user *user, uint32_t first, uint32_t n, uint32_t lease_ms,
                               struct points_host **out, struct lapse_error *error)
 {
-    int fd = memfd_create("points", 0); /* The host inherits this descriptor. */
+    int fd = memfd_create("points", 0); /* The child process inherits this descriptor. */
     void *memory = MAP_FAILED;
     if (fd >= 0 && ftruncate(fd, sizeof(struct lapse_points_counts)) == 0)
         memory = mmap(NULL, sizeof(struct lapse_points_counts), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);

@@ -15,17 +15,17 @@
 
 struct points_host;
 
-/* Starts a host with the points `first` to `first + n - 1`, which register as `user` in the background. */
+/* Starts a child process with the points `first` to `first + n - 1`, which register as `user` in the background. */
 lapse_result points_host_open(const struct cluster_user *user, uint32_t first, uint32_t n, uint32_t lease_ms,
                               struct points_host **host, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts NULL. */
 void points_host_close(struct points_host *host);
 
-/* Returns UNAVAILABLE, with the host's output, if it has exited. */
+/* Returns UNAVAILABLE, with the child process's output, if that process has exited. */
 lapse_result points_host_check(struct points_host *host, struct lapse_error *error) LAPSE_MUST_USE;
 const struct lapse_points_counts *points_host_counts(const struct points_host *host);
 
-/* The main function of a host, which receives the arguments from points_host_open. */
+/* The main function of the child process that runs the points. It receives its arguments from points_host_open. */
 int points_host_main(int argc, char **argv);
 
 #endif

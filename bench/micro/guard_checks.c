@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "client/lib/guard/guard_internal.h"
 
-#define BATCH 16 /* Checks per clock reading, which costs 45 ns. */
+#define BATCH 16 /* Number of checks between two clock readings, each of which costs 45 ns. */
 #define SAMPLES_MAX (1u << 20)
 
 struct guard_checks {
@@ -243,8 +243,8 @@ struct guard_latency guard_checks_latency(struct guard_checks *checks, uint32_t 
     checks->seconds = seconds;
     run_workers(checks, &worker, 1);
     qsort(worker.samples, worker.n_samples, sizeof *worker.samples, compare_samples);
-    struct guard_latency latency = {find_percentile(&worker, 500), find_percentile(&worker, 990), find_percentile(&worker, 999),
-                                    (double)worker.permits / (double)worker.checks};
+    struct guard_latency latency = {find_percentile(&worker, 500), find_percentile(&worker, 990),
+                                    find_percentile(&worker, 999), (double)worker.permits / (double)worker.checks};
     free(worker.samples);
     return latency;
 }

@@ -17,7 +17,7 @@ void guard_checks_free(struct guard_checks *checks);
 /* Nanoseconds per check, averaged over 16 checks, because reading the clock costs more than half a check. */
 struct guard_latency {
     uint32_t p50, p99, p999;
-    double permitted; /* Fraction of checks, from 0 to 1. */
+    double permitted; /* Fraction of the checks that were permitted, from 0 to 1. */
 };
 /* Measures the latency of one thread for `seconds`. */
 struct guard_latency guard_checks_latency(struct guard_checks *checks, uint32_t changes_per_second, uint32_t seconds);

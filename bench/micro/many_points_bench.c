@@ -22,13 +22,13 @@
 #define NODES 3u
 #define LEASE_MS 15000u
 #define TURN_MS 10
-/* Number of points that act in one loop iteration. It is the number that a node's edge can deliver to its core in that
- * time. */
+/* Number of points that act in one loop iteration. It is the number of messages that a node's network thread can
+ * deliver to its core thread in that time. */
 #define POINTS_A_TURN 2048u
 
 struct message {
     STAILQ_ENTRY(message) next;
-    const struct node *from; /* NULL for a log entry. */
+    const struct node *from; /* The node that sent the message; NULL for a log entry. */
     uint64_t term;
     int64_t time_ms;
     size_t len;
@@ -57,7 +57,7 @@ static struct {
     struct simulated_point *points;
     uint32_t n_points, n_registered, next_point;
     uint32_t n_concerned;             /* The first `n_concerned` points confirm the newest barrier. */
-    uint64_t term, n_grants, barrier; /* The newest of each. */
+    uint64_t term, n_grants, barrier; /* The current term, the number of grants so far, and the newest barrier. */
     int64_t now_us;
     /* The leader's figures since the previous row of the table. */
     struct figures {
@@ -217,7 +217,7 @@ static void run_point(uint32_t i)
     struct simulated_point *point = &world.points[i];
     if (point->is_stopped)
         return;
-    /* Otherwise the point would deny all access. */
+    /* The lease must be renewed before it expires, or the point would deny all access. */
     CHECK(point->lease_expiry_us == 0 || point->lease_expiry_us > world.now_us);
     for (uint32_t k = i; point->node == NULL || point->node->is_dead; k += 1 + i / NODES % 2) {
         point->node = &world.nodes[k % NODES];
@@ -249,7 +249,8 @@ static void run_for(int64_t ms)
                 run_node(&world.nodes[i]);
         for (uint32_t n = 0; n < POINTS_A_TURN && n < world.n_registered; n++)
             run_point(world.next_point++ % world.n_registered);
-        if (world.n_concerned == 1) /* This point does not wait for its turn among the idle points. */
+        /* A single affected point responds immediately, without waiting for its turn among the idle points. */
+        if (world.n_concerned == 1)
             run_point(0);
     }
 }
@@ -409,7 +410,7 @@ static void stop_one_point(void)
     struct barrier beyond;
     char what[64];
     world.points[0].is_stopped = true;
-    world.n_concerned = 0; /* All points confirm them together later. */
+    world.n_concerned = 0; /* All points confirm these revocations together later. */
     for (uint32_t i = 0; i < n; i++)
         last = revoke_grant("fleet/admin");
     world.n_concerned = world.n_points;

@@ -222,7 +222,7 @@ static void with_few_points(void)
     measure_revocations("revoke, 15 points", store, 60000);
     measure_end("end of a point, 60,000 open barriers", store, 1);
     struct grant_id grant = activate_grant(store);
-    for (uint64_t i = 2; i < 4; i++) /* The session quota of one principal. */
+    for (uint64_t i = 2; i < 4; i++) /* Fill the session quota of one principal. */
         add_sessions(store, LIMIT_SESSIONS_PER_POINT, i, grant);
     measure_freeze(store);
     measure_end("the same, and 65,536 sessions", store, 2);

@@ -50,7 +50,8 @@ static void send_greeting(struct peer_link *link)
                inbox, SUBSCRIPTION_ANSWERS);
 }
 
-/* Returns an extra subject token for quiet items. Watchers receive only subjects without it. */
+/* Returns an extra subject token for items that must cause no events. Watchers receive only subjects without that
+ * token. */
 static const char *quiet_prefix(bool quiet)
 {
     return quiet ? "quiet." : "";

@@ -10,7 +10,7 @@
 #include "bench/harness/system.h"
 
 #define PEER_KEY_PREFIX "items/"
-#define PEER_KEY_SIZE 24 /* Includes the NUL. */
+#define PEER_KEY_SIZE 24 /* Buffer size for an item's key, including the NUL. */
 #define PEER_VALUE_LEN 200
 #define PEER_ADDRESS_SIZE 80
 #define PEER_PORTS_MAX 3
@@ -22,7 +22,7 @@ struct peer {
     char program[PROCESS_PATH_SIZE];
     char *const *more_flags;                           /* Additional flags from the options. */
     char address[SYSTEM_NODES_MAX][PEER_ADDRESS_SIZE]; /* Client addresses, such as "127.0.0.1:2379". */
-    uint16_t ports[SYSTEM_NODES_MAX][PEER_PORTS_MAX];  /* The first is the client port. */
+    uint16_t ports[SYSTEM_NODES_MAX][PEER_PORTS_MAX];  /* Each node's ports; the first is the client port. */
 };
 
 static inline struct peer *peer_of(struct system *system)
@@ -37,7 +37,7 @@ static inline struct peer *peer_of(struct system *system)
  * Returns NOT_FOUND with the package to install, or INVALID_ARGUMENT. Call peer_end() even after a failure. */
 lapse_result peer_begin(struct peer *peer, const struct system_kind *kind, const struct system_options *options,
                         const char *program, uint32_t n_ports, struct lapse_error *error) LAPSE_MUST_USE;
-/* Kills the nodes, and removes the directory or prints where it was kept. The kind frees the struct itself. */
+/* Kills the nodes, and removes the directory or prints where it was kept. The caller frees the struct. */
 void peer_end(struct peer *peer);
 /* Implements kind->stop: calls peer_end and frees the kind's struct. */
 void peer_stop(struct system *system);
@@ -69,7 +69,7 @@ lapse_result peer_start_node(struct peer *peer, uint32_t node, struct peer_args 
 
 struct peer_wait {
     int64_t until_ns;
-    const char *what; /* For example "a leader". */
+    const char *what; /* The condition that is awaited, for example "a leader". */
 };
 
 struct peer_wait peer_wait_for(const char *what);

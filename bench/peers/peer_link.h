@@ -39,7 +39,7 @@ struct peer_link {
     const struct peer_link_protocol *protocol;
     const struct peer_link_user *user;
     uv_loop_t *loop;
-    const char *address; /* Borrowed. */
+    const char *address; /* The server's address; the string is borrowed. */
     struct stream *stream;
     enum peer_link_state state;
     bool ending;

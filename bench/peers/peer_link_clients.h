@@ -31,7 +31,7 @@ uint32_t peer_writer_number(struct peer_link_writer *writer, system_done done, v
 
 struct peer_link_watchers_options {
     const struct peer_link_protocol *protocol;
-    int64_t silence_timeout_ns; /* After this silence a watcher resumes at the next node. */
+    int64_t silence_timeout_ns; /* A watcher resumes at the next node if it receives no data for this time. */
     /* Sends the subscription once the link is ready. The next on_answer, with any number, confirms it. */
     void (*subscribe)(struct peer_link *link);
 };

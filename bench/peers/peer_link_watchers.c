@@ -27,7 +27,7 @@ struct system_watcher {
     const struct peer_link_watchers_options *options;
     const struct peer *peer;
     struct bench_loop *loop;
-    struct bench_gate *gate; /* Waits until all are subscribed, and later until all are closed. */
+    struct bench_gate *gate; /* Waits until all watchers are subscribed, and later until all are closed. */
     system_gone gone;
     uv_timer_t recheck, retry;
     uint32_t n, started, n_subscribed;
@@ -193,7 +193,7 @@ static void close_on_loop(void *arg)
     struct system_watcher *all = arg;
     uint32_t open = 0;
     all->closing = true;
-    bench_gate_free(all->gate); /* The old gate may still be waiting for subscriptions. */
+    bench_gate_free(all->gate); /* Replace the gate, because it may still be waiting for subscriptions. */
     all->gate = bench_gate_new();
     for (uint32_t i = 0; i < all->started; i++)
         open += all->list[i].link.state != LINK_CLOSED;

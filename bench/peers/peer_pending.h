@@ -7,7 +7,7 @@
 
 struct peer_pending {
     struct peer_pending_one {
-        system_done done; /* NULL once the response has arrived. */
+        system_done done; /* The request's callback; NULL once the response has arrived. */
         void *arg;
     } * list; /* Indexed by number modulo capacity, which is a power of two. */
     uint32_t capacity;

@@ -8,9 +8,10 @@
 #define PAGE_OMISSIONS_MAX 32
 
 struct page {
-    bool is_running_cluster; /* There is one run, in which the user caused the faults. */
+    /* The report is about a running cluster. It then has one run, in which the user caused the faults. */
+    bool is_running_cluster;
     bool is_brief;
-    struct report *runs[PAGE_RUNS_MAX];  /* Those of Lapse come first. */
+    struct report *runs[PAGE_RUNS_MAX];  /* The results of the runs, starting with those of Lapse. */
     char *omissions[PAGE_OMISSIONS_MAX]; /* Sentences about what was not measured, and why. */
     size_t n_runs, n_omissions;
 };
@@ -19,7 +20,7 @@ void page_add_omission(struct page *page, const char *format, ...) LAPSE_PRINTF(
 /* Frees the runs and the omissions. */
 void page_free(struct page *page);
 
-/* Both need at least one run, and fail with UNAVAILABLE if the file cannot be written. */
+/* Both functions need at least one run, and fail with UNAVAILABLE if the file cannot be written. */
 lapse_result page_write_html(const struct page *page, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
 /* The schema is "lapse-bench-report/1". `path` "-" is standard output. */
 lapse_result page_write_json(const struct page *page, const char *path, struct lapse_error *error) LAPSE_MUST_USE;

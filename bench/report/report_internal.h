@@ -24,7 +24,7 @@ struct report_part_entry {
 
 struct report_setting_entry {
     char *name;
-    char *text; /* NULL if the setting is a number. */
+    char *text; /* The setting's value; NULL if it is a number. */
     int64_t number;
 };
 
@@ -44,7 +44,7 @@ struct report_series {
 
 struct report_machine {
     long cores;
-    double load; /* The average over the last minute. */
+    double load; /* The machine's load average over the last minute. */
     uint64_t memory_bytes;
     char processor[128], kernel[128], file_system[64];
 };
@@ -56,7 +56,8 @@ struct report {
     char time[32]; /* Start time, in UTC. */
     struct report_machine machine;
     struct report_setting_entry *settings;
-    struct report_set **sets; /* Allocated separately, because scenarios keep pointers to the samples. */
+    /* The sets of samples. Each is allocated separately, because scenarios keep pointers to the samples. */
+    struct report_set **sets;
     struct report_figure *figures;
     struct report_part_entry *parts;
     struct report_series *series;

@@ -21,8 +21,8 @@ struct revocation_run {
     struct lapse_error refusal; /* LAPSE_OK if the revocation was enforced. */
 };
 
-/* Records the response without retrying. The server may take longer to close the connections than the proxy waits, and
- * a second response would hide that. */
+/* Records the response to Revoke without retrying. The server may take longer to close the connections than the proxy
+ * waits, and a retry that succeeds would hide that failure. */
 static void on_answer(void *arg, const struct lapse_error *error)
 {
     struct revocation_run *revocation_run = arg;

@@ -33,10 +33,10 @@
 #define SINGLE_TTL_MS 300
 #define FAR_MS 3600000
 #define TIMEOUT_MS 60000
-/* Redis may expire a key a minute late if it has many other keys with a TTL. */
+/* How long to wait for an expiry event. Redis may expire a key a minute late if it has many other keys with a TTL. */
 #define EVENT_TIMEOUT_MS 120000
 #define WINDOW_NS 1000000000LL
-/* Maximum duration of the other writes. */
+/* Maximum duration of the background writes during a burst of expiries. */
 #define WRITES_S 300
 /* Safety factor and additional margin for the estimated time to create the burst's items. */
 #define SLOWER 2
@@ -47,12 +47,12 @@
 struct expiry {
     struct bench *bench;
     struct watcher_times *times;
-    struct writer_pool *pool, *others; /* Writers for the burst, and for the other writes. */
+    struct writer_pool *pool, *others; /* Writers for the burst of expiring items, and for the background writes. */
     uint32_t next;                     /* The next item's number. */
-    int64_t window_ns;                 /* Start of the burst's deadlines. */
+    int64_t window_ns;                 /* Start of the time window that contains the deadlines of the burst's items. */
     uint32_t first, n;                 /* The burst's items. */
-    uint32_t created_late;             /* Number of items that were created too late for the window. */
-    /* The write of a single deadline. The pool may access it until the pool is closed. */
+    uint32_t created_late; /* Number of items that were created too late to expire within the burst's time window. */
+    /* The write that creates an item for the single-deadline phase. The pool may access it until the pool is closed. */
     struct writer_pool_write alone;
     struct writer_pool_write *makes, *writes;
     uint32_t n_writes;

@@ -28,7 +28,8 @@
 #define RATE 50
 #define RATE_BRIEF 20
 #define RATE_MAX 10000
-/* Limits the calls that wait for enforcement to the default of limits.calls-per-principal. */
+/* Maximum rate of revocations that wait for enforcement. It keeps the waiting calls within the default of
+ * limits.calls-per-principal. */
 #define RATE_ENFORCED_MAX 500
 #define REVOCATIONS_MAX 2000000
 #define POINTS 9
@@ -38,7 +39,7 @@
 #define CALM_MS 1000
 #define CALM_BRIEF_MS 200
 #define ELECTION_POLL_MS 10
-/* A node spreads the opening of standby connections over this time for each of its points. */
+/* A node spreads the opening of its points' standby connections over a period of this length per point. */
 #define STANDBY_MS_PER_POINT 10
 
 enum fault { FAULT_KILL, FAULT_FREEZE, FAULT_PARTITION, FAULT_NONE, FAULTS };
@@ -54,8 +55,9 @@ struct failover {
     struct bench *bench;
     enum fault fault;
     bool hits_leader;
-    uint32_t calm_ms, n_before, n_after; /* Revocations of a round before and after the fault. */
-    uint32_t victim;                     /* Of the current round, as is fault_ns. */
+    /* Duration before the fault, and the numbers of revocations in a round before and after the fault. */
+    uint32_t calm_ms, n_before, n_after;
+    uint32_t victim; /* The node that fails in the current round. `fault_ns` also refers to the current round. */
     int64_t fault_ns;
 };
 
@@ -82,7 +84,8 @@ static lapse_result inject_fault(struct failover *f, struct lapse_error *error)
     if (f->fault == FAULT_FREEZE)
         process_freeze(process);
     else if (f->fault == FAULT_KILL)
-        (void)kill(process->pid, SIGKILL); /* Waiting for its exit would hide part of the failover. */
+        /* Do not wait for the process to exit, because that wait would hide part of the failover. */
+        (void)kill(process->pid, SIGKILL);
     return lapse_ok();
 }
 
@@ -214,7 +217,8 @@ static void await_settled(const struct failover *f)
     }
 }
 
-/* Without a fault, every hint that the nodes have sent was needless. */
+/* Counts the failover hints that the nodes have sent on standby connections. In a run without a fault, every hint was a
+ * false alarm. */
 static lapse_result count_needless_moves(struct bench *bench, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();

@@ -11,7 +11,8 @@
 #include "bench/scenarios/revocations.h"
 
 #define NS_PER_S 1000000000LL
-/* A slow revocation takes this many times the usual latency, and longer than the pauses of a busy disk. */
+/* A revocation counts as slow if it takes this many times the usual latency, and also longer than the pauses of a busy
+ * disk. */
 #define SLOW_FACTOR 4
 #define SLOW_NS_MIN (50 * 1000000LL)
 #define LEADER_POLL_MS 100
@@ -22,7 +23,8 @@ static void observe_leaders(struct bench *bench, int64_t begin_ns)
 {
     struct system *system = bench->system;
     uint32_t previous = 0, leader = 0, changes = 0;
-    struct lapse_error ignored; /* Without a leader the revocations fail, too. */
+    /* Ignore a failure to find the leader: the revocations then fail too, and record the outage. */
+    struct lapse_error ignored;
     while (bench_now_ns() < begin_ns + bench->settings.seconds * NS_PER_S && !bench_interrupted()) {
         progress("failover: seconds", (uint64_t)((bench_now_ns() - begin_ns) / NS_PER_S), bench->settings.seconds);
         if (lapse_is_ok(system->kind->leader(system, &leader, &ignored)) && leader != previous) {

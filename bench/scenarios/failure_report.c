@@ -15,7 +15,8 @@
 #include "bench/scenarios/scenario.h"
 
 #define NS_PER_S 1000000000LL
-/* No run starts after this time, which leaves the last run two of the ten minutes. */
+/* No run starts later than this after the start of the report. That leaves the last run two minutes of the ten-minute
+ * budget. */
 #define BUDGET_S 480
 
 /* Kills come last, because a restarted node detects a silent leader more slowly during its first minute. */
@@ -31,10 +32,10 @@ struct step {
 
 struct plan {
     struct bench *bench;
-    struct bench_settings settings; /* From the command line. */
+    struct bench_settings settings; /* The settings from the command line. */
     struct step steps[PAGE_RUNS_MAX];
     size_t n_steps;
-    int64_t end_ns; /* 0: there is no time budget. */
+    int64_t end_ns; /* When the time budget expires; 0 if there is no budget. */
     struct page page;
 };
 
@@ -85,13 +86,15 @@ static void plan_steps(struct plan *plan)
         plan_peer(plan, system_kinds[i]);
 }
 
-/* Returns the step's share of the time. Lapse gets more for more rounds, and Vault because it starts slowly. */
+/* Returns the step's share of the time budget. Lapse gets a larger share to run more rounds, and Vault gets one because
+ * it starts slowly. */
 static int64_t weight_of(const struct step *step)
 {
     return step->kind == &kind_lapse || step->kind == &kind_vault ? 2 : 1;
 }
 
-/* Returns the time by which the step should be complete, or 0. The baseline uses the time in which the cluster settles. */
+/* Returns the time by which the step should be complete, or 0. The run without a fault uses the time that a new cluster
+ * needs to settle anyway. */
 static int64_t step_deadline_ns(const struct plan *plan, const struct step *step)
 {
     int64_t now_ns = bench_now_ns(), weights = 0;
@@ -143,7 +146,8 @@ static lapse_result step_run(struct plan *plan, const struct step *step, FILE *o
     plan->page.runs[plan->page.n_runs++] = bench->report;
     report_print(bench->report, out);
     bench->report = NULL;
-    if (!lapse_is_ok(result)) /* Its fault may still be in place. */
+    /* Do not reuse the cluster after a failed step, because the step's fault may still be in place. */
+    if (!lapse_is_ok(result))
         bench_stop_system(bench);
     return result;
 }

@@ -57,7 +57,7 @@ void floor_child_end(struct floor_child *child)
 {
     if (child->pid == 0)
         return;
-    /* Closing the socket would not stop it, because later children have copies of the descriptor. */
+    /* Kill the child. Closing its socket would not stop it, because later children have copies of the descriptor. */
     kill(child->pid, SIGKILL);
     close(child->fd);
     while (waitpid(child->pid, NULL, 0) < 0 && errno == EINTR)

@@ -17,7 +17,7 @@
 #define RESPONSE_MAX 8192
 #define EVENTS 64
 #define POLL_MS 100
-/* A server that sends no response for this long is considered hung. */
+/* A server is considered hung if it sends no response within this time. */
 #define TIMEOUT_NS 10000000000LL
 
 struct connection {

@@ -39,7 +39,7 @@ struct overrun {
     int64_t ttl_ms;
     uint32_t first; /* The first item of this round. */
 
-    struct lapse_points *points; /* NULL for systems other than Lapse. */
+    struct lapse_points *points; /* The enforcement points; NULL for systems other than Lapse. */
     pthread_t checker;
     atomic_bool stop;
     int64_t *permitted_ns; /* Time of the last permit at any point, for each item of this round. */

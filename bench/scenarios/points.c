@@ -147,7 +147,8 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
                  (double)(bench_now_ns() - began_ns) / 1e9);
     report_value(bench->report, "move_cpu", "CPU time of the other nodes per moved point", "us",
                  (double)(cpu_us - began_cpu_us) / (moving > 0 ? moving : 1));
-    bench_pause_ms(bench->settings.brief ? 0 : 1000); /* The last points receive their first lease renewal. */
+    /* Wait until the last points have received their first lease renewal. */
+    bench_pause_ms(bench->settings.brief ? 0 : 1000);
     report_value(bench->report, "denied", "times that a point denied all access during the failover", "",
                  lapse_points_read_counts(points).denials - denials);
     return result;
@@ -177,8 +178,8 @@ static lapse_result run_points(struct bench *bench, struct lapse_error *error)
         result = bench->system->kind->leader(bench->system, &leader, error);
     if (lapse_is_ok(result) && bench->system->nodes[0].pid != 0)
         result = lose_node(bench, points, is_leader ? leader : leader % bench->system->n_nodes + 1, error);
-    /* Skip this after a failure, because thousands of points that cannot deregister would prevent the run from
-     * ending. */
+    /* Do not close the points after a failure, because thousands of points that cannot deregister would prevent the run
+     * from ending. */
     if (lapse_is_ok(result))
         lapse_points_close(points);
     return result;

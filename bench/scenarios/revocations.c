@@ -10,10 +10,11 @@
 
 #define NS_PER_S 1000000000LL
 #define CALL_TIMEOUT_MS 60000
-/* Longer than any subscriber or guard needs to leave a silent node. */
+/* Timeout of a revocation's stage. It is longer than any subscriber or guard needs to leave a silent node. */
 #define STAGE_TIMEOUT_MS 30000
 #define POLL_MS 5
-/* This many seconds of calls can wait for enforcement without delaying the next call. */
+/* The writer gets enough connections for this many seconds of calls to wait for enforcement without delaying the next
+ * call. */
 #define WAITING_S 8
 
 struct revocations {
@@ -21,8 +22,8 @@ struct revocations {
     uint32_t first, n, n_started;
     struct writer_pool *pool;
     struct writer_pool_write *writes;
-    struct watcher_times *subscribers; /* NULL if the system has none. */
-    struct guarded *guarded;           /* NULL with --until committed. */
+    struct watcher_times *subscribers; /* The subscribers' arrival times; NULL if the system has no subscribers. */
+    struct guarded *guarded;           /* The guards; NULL with --until committed. */
     struct revocation_times *times;
 };
 
@@ -68,7 +69,8 @@ lapse_result revocations_open(struct bench *bench, uint32_t n, struct revocation
     if (!lapse_is_ok(result))
         return result;
     writer_pool_stay_at(r->pool, 1);
-    if (r->guarded == NULL) /* A call that waits for enforcement is slow without being lost. */
+    /* Do not resend calls that wait for enforcement, because they can be slow without being lost. */
+    if (r->guarded == NULL)
         writer_pool_resend(r->pool);
     return result;
 }
@@ -119,7 +121,7 @@ static void wait_for_guards(const struct revocations *r)
 
 lapse_result revocations_wait(struct revocations *r, struct lapse_error *error)
 {
-    uint64_t missing; /* revocations_finish() counts them. */
+    uint64_t missing; /* Ignore the number of missing events here, because revocations_finish() counts them. */
     lapse_result result = writer_pool_wait(r->pool, CALL_TIMEOUT_MS, error);
     if (lapse_is_ok(result) && r->subscribers != NULL)
         result = watcher_times_wait(r->subscribers, r->first, r->n_started, STAGE_TIMEOUT_MS, &missing, error);
@@ -139,7 +141,7 @@ static struct revocation_times read_times(const struct revocations *r, const str
     times.stage_ns[STAGE_SUBSCRIBER] = watcher_times_last_ns(r->subscribers, write->item);
     if (r->guarded == NULL)
         return times;
-    /* Guards whose leases had expired denied the item before its revocation was due. */
+    /* The last permit can precede the revocation, because a guard whose lease had expired denied the item earlier. */
     int64_t permit_ns = guarded_last_permit_ns(r->guarded, write->item);
     times.stage_ns[STAGE_PERMIT] = permit_ns == 0 ? 0 : max_i64(permit_ns, write->due_ns);
     times.stage_ns[STAGE_ENFORCED] = acked_ns;

@@ -15,7 +15,8 @@ struct revocations;
 
 struct revocation_times {
     int64_t due_ns;
-    int64_t stage_ns[STAGES]; /* 0: not reached. Never before due_ns. */
+    /* When each stage was reached, or 0 if it was not reached. No time is earlier than due_ns. */
+    int64_t stage_ns[STAGES];
 };
 
 /* Returns the number of stages that the run measures. */
@@ -42,7 +43,8 @@ const struct revocation_times *revocations_finish(struct revocations *revocation
 
 /* Adds a latency to the report's samples STAGE`suffix`, which are described as "STAGE, `what`". */
 void revocations_sample(struct report *report, enum stage stage, const char *suffix, const char *what, int64_t ns);
-/* Adds each reached stage to those samples, and to the stage's series, whose time starts at `origin_ns`. */
+/* Adds each reached stage to the samples that revocations_sample fills, and to the stage's time series, which starts at
+ * `origin_ns`. */
 void revocations_record(struct report *report, const struct revocation_times *times, const char *suffix,
                         const char *what, int64_t origin_ns);
 /* Marks an event in the series of all stages. */

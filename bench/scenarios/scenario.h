@@ -10,22 +10,23 @@
 struct bench_settings {
     uint32_t nodes, subscribers, writes, warmup, rounds, items, in_flight, seconds, connections;
     uint32_t rate;       /* Operations per second, at even intervals; 0: sequentially. */
-    uint32_t background; /* revocation, fanout: concurrent other writes per second. */
+    uint32_t background; /* For `revocation` and `fanout`: background writes per second. */
     uint32_t points;     /* Number of enforcement points. */
     uint32_t lease;      /* Lease of each enforcement point, in ms. */
-    uint32_t preload;     /* --preload: number of other items, with distant deadlines. */
-    const char *wait;    /* revocation, failover (Lapse): committed, received, enforced */
-    const char *fault;   /* failover: kill, freeze, partition; points: kill, freeze, stop */
-    const char *victim;  /* failover, points: leader, follower */
-    bool no_peers;       /* For `report`: measure only Lapse. */
-    bool has_warmup;     /* --warmup was given, so 0 means no warm-up. */
-    bool brief;          /* A short functional check, whose figures are meaningless. */
+    uint32_t preload;    /* --preload: number of other items, with distant deadlines. */
+    /* For `revocation` and `failover` on Lapse, the level that a call waits for: committed, received or enforced. */
+    const char *wait;
+    const char *fault; /* The fault: kill, freeze or partition for `failover`, and kill, freeze or stop for `points`. */
+    const char *victim; /* For `failover` and `points`, the node that fails: leader or follower. */
+    bool no_peers;      /* For `report`: measure only Lapse. */
+    bool has_warmup;    /* --warmup was given, so 0 means no warm-up. */
+    bool brief;         /* A short functional check, whose figures are meaningless. */
 };
 
 struct bench {
     struct bench_settings settings;
     struct system_options options;
-    const char *json, *html, *pki; /* From the command line; may be NULL. */
+    const char *json, *html, *pki; /* Paths from the command line; each may be NULL. */
     const struct system_kind *kind;
     struct system *system; /* NULL for scenarios that measure only the machine. */
     int64_t started_ns;    /* When the system was started. */
@@ -47,8 +48,9 @@ enum scenario_needs {
 struct scenario {
     const char *name;
     const char *summary; /* One line of help. */
-    /* The flags that take effect, such as "--writes --rate", on a cluster that it starts and with --endpoints. Other
-     * flags are rejected, apart from those that select the system. NULL: it does not support such a cluster. */
+    /* The flags that take effect, such as "--writes --rate": `flags` on a cluster that the benchmark starts, and
+     * `endpoint_flags` with --endpoints. Other flags are rejected, apart from those that select the system. NULL means
+     * that the scenario does not support that kind of cluster. */
     const char *flags, *endpoint_flags;
     unsigned needs; /* Bits of enum scenario_needs. */
     /* Set if `run` starts its own systems and writes its own output. Only the listed flags are accepted then. */

@@ -13,7 +13,8 @@
 #define NS_PER_S 1000000000LL
 #define TIMEOUT_MS 30000
 #define POLL_MS 500
-/* Timeouts in a running cluster: without any acknowledgement, and for a watcher's event. */
+/* Timeouts in a running cluster: how long to wait for any write to be acknowledged, and for a watcher to receive an
+ * event. */
 #define ACK_TIMEOUT_MS 60000
 #define EVENT_TIMEOUT_MS 2000
 
@@ -21,8 +22,10 @@
  * or both loops are idle. */
 struct spreading {
     struct spread *spread;
-    int64_t start_ns, ack_ns;             /* Written by the writers' loop. */
-    int64_t first_ns, median_ns, last_ns; /* Written by the watchers' loop; 0 until then. */
+    int64_t start_ns, ack_ns; /* Written by the writers' loop. */
+    /* When the first, the median and the last watcher received the event; 0 until then. The watchers' loop writes
+     * them. */
+    int64_t first_ns, median_ns, last_ns;
     uint32_t deliveries;
 };
 
@@ -33,7 +36,8 @@ struct spread {
     struct system_watcher *watchers;
     struct spreading *items;
     uint32_t n;
-    /* Two steps per item: the acknowledgement, and the last watcher's event. One step without watchers. */
+    /* Counts two steps per item: the acknowledgement, and the last watcher's event. Without watchers, it counts only
+     * the acknowledgement. */
     struct bench_gate *gate;
     struct pacer *pacer;
     uint32_t next; /* The next item to start. */
@@ -42,7 +46,7 @@ struct spread {
     struct lapse_error refusal; /* Written by the writers' loop; LAPSE_OK if there is no error. */
     _Atomic bool refused;
 
-    /* A running cluster uses these instead of the writer and the gate. */
+    /* With a running cluster, the next members are used instead of the writer and the gate. */
     bool others;
     struct writer_pool *pool;
     struct writer_pool_write *writes;
@@ -288,7 +292,7 @@ static void collect_samples(struct spread *spread)
 {
     struct report *report = spread->bench->report;
     struct samples *ack = report_samples(report, "ack", "acknowledged to the caller"), *first, *median, *last;
-    /* A call to each loop makes its writes visible to this thread. */
+    /* Run an empty call on each loop, which makes that loop's memory writes visible to this thread. */
     bench_loop_call(spread->bench->writers, do_nothing, NULL);
     bench_loop_call(spread->bench->watchers, do_nothing, NULL);
     for (uint32_t i = spread->options.warmup; i < spread->n; i++)

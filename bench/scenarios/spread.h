@@ -17,7 +17,7 @@ struct spread;
 
 struct spread_options {
     uint32_t node;     /* The writer's node. */
-    uint32_t watchers; /* May be 0. */
+    uint32_t watchers; /* Number of watchers; may be 0. */
     uint32_t warmup, writes, rate;
 };
 

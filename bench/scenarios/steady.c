@@ -22,7 +22,7 @@ struct steady {
     struct steady_write *writes;
     int64_t begin_ns;
     uint32_t started;
-    /* Owned by the loop's thread. */
+    /* Latencies of the acknowledgements. The loop's thread owns them. */
     struct samples acks;
     uint64_t failed;
 };
@@ -90,7 +90,8 @@ void steady_stop(struct steady *steady, struct samples *acks, uint64_t *failed)
     if (steady == NULL)
         return;
     bench_loop_call(steady->loop, stop_pacer, steady);
-    steady->system->kind->writer_close(steady->writer); /* After this, the loop no longer uses `steady`. */
+    /* Once the writer is closed, the loop no longer uses `steady`. */
+    steady->system->kind->writer_close(steady->writer);
     for (size_t i = 0; acks != NULL && i < steady->acks.n; i++)
         samples_add(acks, steady->acks.ns[i]);
     *failed += steady->failed;

@@ -10,7 +10,7 @@ struct steady;
 
 struct steady_options {
     uint32_t node;
-    uint32_t first, n; /* It creates items [first, first + n), and then stops. */
+    uint32_t first, n; /* The writer creates items [first, first + n), and then stops. */
     uint32_t rate;     /* Writes per second. */
 };
 

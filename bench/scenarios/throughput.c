@@ -15,7 +15,7 @@
 #define CONNECTIONS 4u
 #define NS_PER_S 1000000000LL
 #define ITEMS 1000000u
-/* Writes are measured only after this time, when connections and caches are warm. */
+/* Warm-up time at the start of a run. Writes are measured only afterwards, when connections and caches are warm. */
 #define WARM_UP_NS (NS_PER_S / 2)
 #define DRAIN_MS 30000
 
@@ -36,7 +36,7 @@ struct load {
     struct worker *workers;
     struct bench_gate *gate; /* Opens when the last worker has stopped. */
     uint32_t n_workers;
-    uint32_t next_item; /* Wraps around to the first item, which has long since ended. */
+    uint32_t next_item; /* The next item to create. It wraps around to the first item, which has long since ended. */
     uint64_t acknowledged, cpu_us;
     int64_t begin_ns, warm_ns, end_ns;
     struct samples make, end;
@@ -62,7 +62,8 @@ static void on_done(void *arg, const struct lapse_error *error)
     struct worker *worker = arg;
     struct load *load = worker->load;
     int64_t now = bench_now_ns();
-    if (error != NULL && error->code == LAPSE_CANCELLED) { /* Its writer is being closed, so send no more writes. */
+    /* The worker's writer is being closed, so send no more writes. */
+    if (error != NULL && error->code == LAPSE_CANCELLED) {
         bench_gate_step(load->gate);
         return;
     }

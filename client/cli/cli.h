@@ -179,7 +179,7 @@ int cli_flush(FILE *out, int code);
 /* Parses an operand (0 is the first) as a node ID. Prints a usage error and returns false if it is invalid. */
 bool cli_node_id(const struct cli *cli, int operand, uint64_t *id);
 
-/* Clocks that differ by at least this much are reported as not synchronized. */
+/* Clocks that differ by more than this are reported as not synchronized. */
 #define CLI_CLOCK_DIFFERS_MS 2000
 
 #endif

@@ -79,7 +79,7 @@ static void print_error(enum lapse_code code, const char *message, const char *e
     fputc('\n', stderr);
 }
 
-/* Prints the next step after a failed call, unless that advice would be incomplete. */
+/* Prints the next step after a failed call, if there is advice for this error. */
 static void print_advice(const struct cli *cli, const struct lapse_error *error, bool is_not_ended)
 {
     const struct cli_command *command = cli->command;

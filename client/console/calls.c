@@ -21,9 +21,10 @@ struct calls {
     struct methods methods;
 };
 
-/* One call. An exchange waits for its response, or a feed receives its messages. */
+/* One API call. Either an HTTP request (exchange) waits for its response, or an event stream (feed) receives its
+ * messages. */
 struct call {
-    struct person *person; /* A stream holds a reference. */
+    struct person *person; /* The user who makes the call. A streaming call holds a reference. */
     const struct method *method;
     struct exchange *exchange;
     struct feed *feed;

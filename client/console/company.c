@@ -18,10 +18,10 @@ struct company {
     struct console *console;
     char redirect_uri[CONSOLE_HOST_SIZE + 16];
     struct sessions sessions;
-    json_t *nodes; /* The other nodes' login ports, for new sessions. The gate protects it. */
+    json_t *nodes; /* The other nodes' login ports, for new sessions. The mutex `gate` protects this member. */
 };
 
-/* Sets the session cookie in the exchange's existing response. */
+/* Sets the session cookie in the response that has already been created for this request. */
 static void set_cookie(struct exchange *exchange, const char *id)
 {
     char cookie[ENTRY_SECRET_SIZE + 96];

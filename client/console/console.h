@@ -16,17 +16,19 @@
 #include "client/rpc.h"
 
 enum console_kind {
-    CONSOLE_CERTIFICATE, /* Its owner renews the certificate. */
-    CONSOLE_LOGIN,       /* From `lapse login`; the command renews the certificate while the login is valid. */
-    CONSOLE_SESSION      /* From a login in the console, which renews the certificate. */
+    CONSOLE_CERTIFICATE, /* A certificate that the user has supplied and must renew. */
+    CONSOLE_LOGIN,       /* A certificate from `lapse login`, which the command renews while the login is valid. */
+    CONSOLE_SESSION      /* A certificate from a login in the console, which the console renews. */
 };
 
 struct console_credentials {
     const char *endpoints, *certificate, *key, *ca_file;
-    const char *profile; /* May be NULL. */
+    const char *profile; /* Name of the profile; may be NULL. */
     enum console_kind kind;
-    bool fixed_endpoints;        /* As in lapse_client_options. */
-    const char *membership_file; /* As in lapse_client_options; only person_new reads it. */
+    /* If true, the client connects only to the configured endpoints, as in lapse_client_options. */
+    bool fixed_endpoints;
+    /* The file that stores the cluster's membership, as in lapse_client_options. Only person_new reads this member. */
+    const char *membership_file;
 };
 
 /* The settings of a shared console, which runs behind an HTTPS proxy and has a login for each user. */
@@ -34,12 +36,12 @@ struct console_company {
     const char *url;     /* The public URL, such as "https://console.example.org"; NULL for a local console. */
     const char *login;   /* The address of the cluster's login port. */
     const char *ca_file; /* CA certificates for the login port; NULL for those of the system. */
-    const char *issuer;  /* NULL if the cluster has only one issuer. */
+    const char *issuer;  /* Name of the issuer for logins; NULL if the cluster has only one issuer. */
 };
 
 struct console_options {
-    const char *address;                    /* For example "127.0.0.1:7405". Port 0 selects any free port. */
-    struct console_credentials credentials; /* For a local console. */
+    const char *address; /* The listening address, for example "127.0.0.1:7405". Port 0 selects any free port. */
+    struct console_credentials credentials; /* The user's credentials, for a local console. */
     struct console_company company;
     uint32_t timeout_ms;    /* The default timeout of calls. */
     const char *directory;  /* A directory for files that only this user may read. */

@@ -112,8 +112,8 @@ static void unmap_file(struct slice bytes)
         CHECK(munmap((void *)(uintptr_t)bytes.data, bytes.len) == 0);
 }
 
-/* Generates a document and responds. Output is served even with a nonzero exit code, which a document that reports a
- * problem also has. */
+/* Generates a document and responds. The output is served even after a nonzero exit code, because `lapse` also exits
+ * nonzero for a document that reports a problem. */
 static void generate_document(struct worker_job *job)
 {
     struct document *document = CONTAINER_OF(job, struct document, job);
@@ -154,7 +154,7 @@ static void add_argument(struct document *document, const char *argument)
     document->arguments[document->n_arguments++] = argument;
 }
 
-/* Passes the URL parameter `name` as a flag. The exchange keeps the string until it has responded. */
+/* Passes the URL parameter `name` as a flag. The string stays valid until the response has been sent. */
 static void add_flag(struct document *document, const char *flag, const char *name)
 {
     const char *value = exchange_argument(document->exchange, name);
@@ -178,7 +178,7 @@ static struct document *document_new(struct exchange *exchange, const char *comm
     exchange->work = document;
     exchange->free_work = document_free;
     add_argument(document, "lapse");
-    /* Pass all four flags, so that no profile or environment variable takes effect. */
+    /* Pass all four connection flags, so that no profile or environment variable takes effect. */
     const char *const flags[][2] = {{"--endpoints", exchange->person->credentials.endpoints},
                                     {"--cert", exchange->person->credentials.certificate},
                                     {"--key", exchange->person->credentials.key},

@@ -16,7 +16,7 @@
 struct entry {
     char path[ENTRY_PATH_SIZE];
     char *title, *host;
-    int fd;       /* The file, locked with flock. */
+    int fd;       /* Descriptor of the login page's file, which is locked with flock. */
     bool is_ours; /* This console has locked the file, and must remove it. */
     char code[ENTRY_SECRET_SIZE], token[ENTRY_SECRET_SIZE];
 };

@@ -16,15 +16,15 @@
 
 #define ENTRY_PATH_SIZE 576
 #define ENTRY_LINK_SIZE 256
-#define ENTRY_SECRET_SIZE 65 /* 32 bytes in hex, and a NUL. */
+#define ENTRY_SECRET_SIZE 65 /* Size of a login code or token: 32 bytes in hex, and a NUL. */
 
 struct entry;
 
 struct entry_options {
-    const char *directory; /* Only its owner may have access to it. */
-    const char *title;     /* Identifies the cluster and the user. */
+    const char *directory; /* The directory for the login page. Only its owner may have access to it. */
+    const char *title;     /* The page's title, which identifies the cluster and the user. */
     uint16_t port;
-    const char *host; /* For example "127.0.0.1:7405". */
+    const char *host; /* The console's address, for example "127.0.0.1:7405". */
 };
 
 /* Generates a random secret. */

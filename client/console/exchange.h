@@ -26,7 +26,7 @@ struct exchange {
     struct buf body;
     bool oversize; /* The body exceeds its limit. */
     bool handled;  /* The request has been routed. */
-    bool waits;    /* It is suspended, and another thread will respond. */
+    bool waits;    /* The request is suspended, and another thread will respond. */
 
     unsigned status;
     struct MHD_Response *response;

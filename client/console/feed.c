@@ -22,9 +22,9 @@ struct reader {
     TAILQ_ENTRY(reader) entry;
     struct feed *feed;
     struct MHD_Connection *connection;
-    struct blob *greeting; /* It is sent first, and is NULL afterwards. */
+    struct blob *greeting; /* The data that this reader receives before any event; NULL once it has been sent. */
     uint64_t next;         /* Number of the next event to send. */
-    size_t offset;         /* Position in that event, or in the greeting. */
+    size_t offset;         /* Byte offset in the next event, or in the greeting. */
     struct feed_position seen;
     bool waits; /* The connection is suspended. */
 };
@@ -35,19 +35,23 @@ struct feed {
     struct feed_source source;
     void *arg;
 
-    pthread_mutex_t lock;            /* Protects the remaining members. */
-    struct exchange *first_exchange; /* It waits for the first event, and is NULL afterwards. */
+    pthread_mutex_t lock; /* Protects the remaining members. */
+    /* The HTTP request that created the feed, while it waits for the first event; NULL afterwards. */
+    struct exchange *first_exchange;
     TAILQ_HEAD(, reader) readers;
-    uint32_t n_readers; /* Includes the first exchange while it waits or receives an error. */
+    /* Number of readers. It includes the request that created the feed, while that request waits or receives an
+     * error. */
+    uint32_t n_readers;
     struct event *events;
     size_t n, capacity, bytes;
     uint64_t first;
     struct feed_position newest;
-    struct feed_position from; /* The feed is complete after this position; epoch 0 if unknown. */
-    uint64_t from_number;      /* Number of the event after `from`. */
-    bool broken;               /* True between feed_break and feed_begin. */
-    bool silent;               /* Nothing was added since the last feeds_keep_alive. */
-    bool ended, left;          /* The source has finished (`ended`), and all readers have disconnected (`left`). */
+    /* The feed has all events after this position; the epoch is 0 if the position is unknown. */
+    struct feed_position from;
+    uint64_t from_number; /* Number of the event after `from`. */
+    bool broken;          /* True between feed_break and feed_begin. */
+    bool silent;          /* Nothing was added since the last feeds_keep_alive. */
+    bool ended, left;     /* The source has finished (`ended`), and all readers have disconnected (`left`). */
 };
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
@@ -196,7 +200,7 @@ static size_t copy_pending(struct reader *reader, char *out, size_t max)
     while (taken < max && (text = text_of(reader)) != NULL) {
         struct feed_position position =
             reader->greeting != NULL ? nowhere : feed->events[reader->next - feed->first].position;
-        /* Skip the events that the reader received before it joined. */
+        /* Skip the events that the reader's tab had already received before it joined this feed. */
         bool seen =
             position.epoch != 0 && position.epoch == reader->seen.epoch && position.revision <= reader->seen.revision;
         size_t left = seen ? 0 : text->len - reader->offset;
@@ -349,8 +353,8 @@ void feed_add_status(struct feed *feed, bool connected, const char *message)
     buf_free(&text);
 }
 
-/* An exchange that waits for the first event gets the error as its response, and keeps the feed alive until that is
- * sent. */
+/* A request that is waiting for the first event gets the error as its response, and keeps the feed alive until that
+ * response is sent. */
 void feed_end(struct feed *feed, const struct lapse_error *why)
 {
     struct buf last;

@@ -44,8 +44,8 @@ void feeds_destroy(struct feeds *feeds);
 /* Sends a comment on idle feeds, which keeps their connections open and detects closed ones. Call it periodically. */
 void feeds_keep_alive(struct feeds *feeds);
 
-/* Creates a feed for a new source. `exchange` is its first reader and receives all events. Its response starts with the
- * first event, or is the source's error. */
+/* Creates a feed (an event stream that browser tabs share) for a new source. `exchange` is its first reader and
+ * receives all events. The response starts with the first event, or is the source's error. */
 struct feed *feed_new(struct feeds *feeds, const struct feed_source *source, void *arg, struct exchange *exchange);
 /* Declares that all events after `position` will be added from now on. */
 void feed_begin(struct feed *feed, struct feed_position position);
@@ -57,8 +57,8 @@ void feed_add(struct feed *feed, struct slice text, struct feed_position positio
  * invalid. */
 bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slice message,
                       struct feed_position position);
-/* Adds the console's own event, which reports that the connection to the cluster was lost or restored. No other event
- * is missed because of that.
+/* Adds the console's own event, which reports that the connection to the cluster was lost or restored. A lost
+ * connection does not cause any other event to be missed.
  *
  *   event: status
  *   data: {"connected": false, "message": "..."}

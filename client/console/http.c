@@ -25,7 +25,7 @@ struct console_http {
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* The policy allows no inline code except the style of reports. */
+/* Builds the content security policy, which allows no inline code except the style sheet of reports. */
 static void create_policy(char policy[POLICY_SIZE])
 {
     uint8_t digest[SHA256_BYTES];
@@ -104,7 +104,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     if (exchange->free_work != NULL)
         exchange->free_work(exchange->work);
     person_unref(exchange->person);
-    buf_wipe(&exchange->body); /* It may contain a login code or a token. */
+    buf_wipe(&exchange->body); /* Erase the request body, because it may contain a login code or a token. */
     free(exchange);
 }
 
@@ -121,7 +121,8 @@ lapse_result console_http_start(struct console *console, int fd, struct console_
         .on_completed = on_completed,
         .arg = http,
         .connections = LIMIT_CONSOLE_UNAUTHENTICATED,
-        /* One network may use half of this number, and a reverse proxy counts as one network. */
+        /* Double the limit, because one client network may use only half of this number, and all requests through a
+         * reverse proxy come from one network. */
         .working = 2 * LIMIT_CONSOLE_CONNECTIONS,
         .idle_s = LIMIT_CONSOLE_IDLE_S,
         .connection_bytes = LIMIT_CONSOLE_CONNECTION_BYTES};

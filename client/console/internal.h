@@ -13,7 +13,8 @@
 
 struct console {
     const struct console_options *options;
-    char host[CONSOLE_HOST_SIZE]; /* As in the browser's Host header: "127.0.0.1:7405" or "console.example.org". */
+    /* The console's address as in the browser's Host header: "127.0.0.1:7405" or "console.example.org". */
+    char host[CONSOLE_HOST_SIZE];
     struct feeds feeds;
     struct calls *calls;
     struct documents *documents;

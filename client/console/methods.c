@@ -30,8 +30,8 @@ const struct method *methods_find(struct methods *methods, const char *path)
     for (size_t i = 0; i < method->request->n_fields && !changes; i++)
         changes =
             method->request->fields[i].message != NULL && request_id_of(method->request->fields[i].message) != NULL;
-    /* A write may wait for enforcement points. After a failover, RevokeAndFollow reports its progress from the
-     * start. */
+    /* A write counts as slow, because it may wait for enforcement points. After a failover, RevokeAndFollow reports its
+     * progress from the start. */
     method->call = (struct call_method){.path = schema->path,
                                         .input = &call_message_codec,
                                         .output = &call_message_codec,
@@ -79,7 +79,8 @@ static const char *ensure_request_id(const struct schema_message *message, json_
 {
     const struct schema_field *field;
     char generated[LAPSE_REQUEST_ID_SIZE];
-    json_t *holder = find_id_holder(message, object, &field), *given = holder == NULL ? NULL : get_member(holder, field);
+    json_t *holder = find_id_holder(message, object, &field),
+           *given = holder == NULL ? NULL : get_member(holder, field);
     bool is_empty = json_is_string(given) && json_string_length(given) == 0;
     if (holder == NULL || (given != NULL && !json_is_null(given) && !is_empty))
         return json_string_value(given);

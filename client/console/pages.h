@@ -5,7 +5,7 @@
 #include <stddef.h>
 
 struct page {
-    const char *path; /* For example "/app.js". NULL terminates the table. */
+    const char *path; /* The URL path, for example "/app.js". NULL terminates the table. */
     const char *type, *etag;
     const unsigned char *bytes;
     size_t len;

@@ -11,7 +11,7 @@
 #include "net/stream.h"
 
 struct person {
-    struct console_credentials credentials; /* Its strings are owned copies. */
+    struct console_credentials credentials; /* The user's credentials. This struct owns copies of their strings. */
     struct lapse_client *client;
     struct nodes *nodes;
     struct watches *watches;
@@ -25,7 +25,8 @@ lapse_result person_new(const struct console_credentials *credentials, struct fe
 struct person *person_ref(struct person *person);
 /* Accepts NULL. */
 void person_unref(struct person *person);
-/* Cancels the user's calls and streams, and waits for that. Do not call it on a thread of liblapse. Accepts NULL. */
+/* Cancels the user's calls and streams, and waits until they have finished. Do not call it on a thread of liblapse.
+ * Accepts NULL. */
 void person_end(struct person *person);
 
 /* These cancel a stream and release its handle. They may be called after person_end. */

@@ -142,9 +142,9 @@ static void serve_logout(struct exchange *exchange)
 
 static const struct route {
     const char *method; /* NULL matches any method. */
-    const char *path;   /* It is a prefix if it ends with a slash or a dot. */
+    const char *path;   /* The URL path, which is matched as a prefix if it ends with a slash or a dot. */
     void (*serve)(struct exchange *exchange);
-    bool is_open; /* It requires no login. */
+    bool is_open; /* The route requires no login. */
 } routes[] = {
     {MHD_HTTP_METHOD_POST, "/console/login", serve_login, true},
     {MHD_HTTP_METHOD_POST, "/console/session", serve_session, true},

@@ -18,7 +18,8 @@
 #define OPENED_MS (10LL * 60 * 1000)
 #define IDLE_TIMEOUT_MS (12LL * 3600 * 1000)
 #define RENEW_RETRY_S 30
-/* After a new login, pending requests of the same user's other tabs are served for this long. */
+/* After the same user logs in again, the previous session stays valid for this time, so that pending requests of other
+ * tabs succeed. */
 #define REPLACED_S 60
 
 void sessions_lock(struct sessions *sessions)

@@ -24,23 +24,24 @@ struct session {
     struct sessions *sessions;
     char id[ENTRY_SECRET_SIZE]; /* The browser's cookie. */
     char directory[LOGIN_PATH_SIZE - 32];
-    struct login_attempt *attempt; /* Set in state OPENED, once the issuer's URL is known; otherwise NULL. */
-    struct person *person;         /* Set in state IN. */
+    /* The login in progress. It is set in state OPENED, once the issuer's URL is known, and is NULL otherwise. */
+    struct login_attempt *attempt;
+    struct person *person; /* The logged-in user; set in state IN. */
     char subject[LIMIT_PRINCIPAL + 1];
     int64_t used_ms;         /* CLOCK_BOOTTIME of the last use. */
     int64_t renew_s, ends_s; /* Unix times of the next certificate renewal, and of the login's expiry. */
     int64_t attempted_s;     /* Unix time of the last attempt to renew; 0 before the first. */
     int64_t replaced_s;      /* Unix time at which the same user logged in again in this browser, or 0. */
-    bool busy;               /* A worker is using it. */
-    bool over;               /* It must be terminated. */
+    bool busy;               /* A worker thread is using the session. */
+    bool over;               /* The session must be terminated. */
 };
 
 struct sessions {
     char directory[ENTRY_PATH_SIZE];
     struct worker_pool *pool;
     pthread_mutex_t *gate;     /* The console's mutex, which protects the table. */
-    TAILQ_HEAD(, session) all; /* The table. */
-    _Atomic uint32_t n;        /* Includes the sessions that are being terminated. */
+    TAILQ_HEAD(, session) all; /* All sessions of the console. */
+    _Atomic uint32_t n;        /* Number of sessions, including those that are being terminated. */
 };
 
 /* A worker's task for a session. */

@@ -22,14 +22,14 @@ struct watch {
     struct feed_position position; /* The start position. Epoch 0 means the current revision or a snapshot. */
     /* The remaining members belong to liblapse's thread. */
     struct json_stream stream;
-    bool created; /* The first message was sent. */
+    bool created; /* The stream's first message has been sent. */
     bool lost;    /* The connection to the cluster is lost. */
 };
 
 struct watches {
     struct person *person;
     struct feeds *feeds;
-    TAILQ_HEAD(, watch) all; /* Only the HTTP server's thread uses it. */
+    TAILQ_HEAD(, watch) all; /* All watches of this user. Only the HTTP server's thread uses the list. */
 };
 
 /* --- Callbacks of liblapse ---------------------------------------------------------------------------------------- */
@@ -153,7 +153,7 @@ static struct buf encode_scope(const struct lapse_watch_options *options)
     placeless.epoch = placeless.revision = 0;
     placeless.snapshot = false;
     buf_init(&text, LIMIT_MESSAGE_IN);
-    /* The options were received in a message, so they fit. */
+    /* Encoding cannot fail, because the options were received in a message and fit within its limit. */
     CHECK(lapse_is_ok(codec_encode(&schema_watch_options, &placeless, &text)));
     return text;
 }
@@ -194,7 +194,9 @@ static void join_watch(struct watch *watch, struct json_stream *stream, struct f
     struct buf greeting;
     buf_init(&greeting, LIMIT_JSON_OUT);
     position = position.epoch == 0 ? feed_newest(watch->feed) : position;
-    if (position.epoch != 0) { /* Otherwise the watch's own first message is still to come. */
+    /* If the position is still unknown, the tab needs no greeting, because the watch has yet to send its own first
+     * message. */
+    if (position.epoch != 0) {
         struct buf message = encode_message(
             &(struct watch_message){.epoch = position.epoch, .has_created = true, .created = {position.revision, 0}});
         CHECK(lapse_is_ok(json_stream_event(stream, buf_slice(&message), &greeting)));

@@ -10,7 +10,7 @@
 #include "bench/peers/etcd/etcd_messages.h"
 #include "bench/peers/kinds.h"
 
-#define OPEN_MS 1000 /* An unresponsive node is retried. */
+#define OPEN_MS 1000 /* Timeout for connecting to a node. It is short, because an unresponsive node is retried. */
 #define QUERY_TIMEOUT_MS 2000
 
 enum port { CLIENT, PEER, N_PORTS };
@@ -215,7 +215,7 @@ const struct system_kind kind_etcd = {
     .package = "etcd-server",
     .tunings = tunings,
     .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH,
-    .ttl_ms_min = 2000, /* One and a half election timeouts, rounded up to whole seconds. */
+    .ttl_ms_min = 2000, /* etcd's minimum TTL is one and a half election timeouts, rounded up to whole seconds. */
     .ttl_ms_step = 1000,
     .is_installed = is_installed,
     .start = start_cluster,

@@ -128,7 +128,7 @@ static void on_lease(void *arg, struct slice message, const struct lapse_error *
 void etcd_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_ms, system_done done, void *arg)
 {
     struct etcd_op *op = op_new(writer, item, done, arg);
-    CHECK(ttl_ms >= 0 && ttl_ms % 1000 == 0); /* See kind->ttl_ms_step. */
+    CHECK(ttl_ms >= 0 && ttl_ms % 1000 == 0); /* etcd supports only TTLs of whole seconds (kind->ttl_ms_step). */
     if (ttl_ms == 0) {
         put_item(op, 0);
         return;

@@ -133,7 +133,7 @@ static bool handle_event(struct slice event, const struct etcd_watch_handler *ha
 {
     struct wire_reader reader = wire_reader(event);
     struct wire_field field;
-    uint64_t type = 0; /* PUT */
+    uint64_t type = 0; /* The default event type, 0, is PUT. */
     uint64_t revision = 0;
     struct slice key = {0};
     while (wire_next(&reader, &field)) {
@@ -168,7 +168,8 @@ bool etcd_parse_watch_response(struct slice message, const struct etcd_watch_han
     }
     if (reader.failed)
         return false;
-    if (canceled) /* A rejected creation also has the created flag. */
+    /* Check `canceled` first, because etcd also sets `created` when it rejects the creation of a watch. */
+    if (canceled)
         handler->on_canceled(arg, reason);
     else if (created)
         handler->on_created(arg, header.revision);

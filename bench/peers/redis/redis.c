@@ -47,7 +47,7 @@ redisAsyncContext *redis_connect(uv_loop_t *loop, const char *address, void *dat
         return NULL;
     }
     redisAsyncContext *context = redisAsyncConnect(host, port);
-    CHECK(context != NULL); /* NULL means out of memory. */
+    CHECK(context != NULL); /* hiredis returns NULL only if it is out of memory. */
     if (context->err != 0) {
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s", address, context->errstr);
         redisAsyncFree(context);
@@ -137,7 +137,8 @@ static lapse_result start_node(struct redis_system *redis, uint32_t node, struct
     peer_add_location_arg(&args, "127.0.0.1");
     peer_add_location_arg(&args, "--dir");
     peer_add_location_arg(&args, "%s/node%u", peer->system.dir, node);
-    peer_add_location_arg(&args, "--repl-diskless-sync-delay"); /* Otherwise a start takes five seconds. */
+    /* Disable the delay of a replica's first sync, which would make each start take five seconds. */
+    peer_add_location_arg(&args, "--repl-diskless-sync-delay");
     peer_add_location_arg(&args, "0");
     if (node > 1) {
         peer_add_location_arg(&args, "--replicaof");

@@ -1,6 +1,6 @@
 #include "bench/peers/redis/redis_push.h"
 
-/* Longer than any string in the subscribed events. */
+/* Maximum length of a string. It exceeds that of any string in the subscribed events. */
 #define TEXT_MAX 65536
 
 struct cursor {

@@ -9,7 +9,7 @@ enum redis_push_kind { REDIS_PUSH_SUBSCRIBED, REDIS_PUSH_MESSAGE };
 
 struct redis_push {
     enum redis_push_kind kind;
-    struct slice key; /* Set for a message; borrowed. */
+    struct slice key; /* The key of a "message" push; it points into the input. */
 };
 
 #define REDIS_PUSH_MALFORMED SIZE_MAX

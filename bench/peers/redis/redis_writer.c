@@ -25,7 +25,7 @@ struct redis_op {
     struct redis_connection *on;
     struct redis_op *next;
     uint32_t item;
-    int64_t ttl_ms; /* -1: delete the item. */
+    int64_t ttl_ms; /* The item's TTL; -1 deletes the item. */
     uint32_t replies_left;
     system_done done;
     void *arg;
@@ -166,7 +166,8 @@ static int send_end(const struct redis_op *op, redisAsyncContext *context)
 
 static void on_select(redisAsyncContext *context, void *reply, void *arg)
 {
-    /* If SELECT failed, the following write would be rejected or would reach the watchers. */
+    /* The reply to SELECT needs no check: after a failure, the following write would be rejected or would reach the
+     * watchers. */
     (void)context, (void)reply, (void)arg;
 }
 

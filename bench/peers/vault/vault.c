@@ -12,7 +12,8 @@
 
 #define CALL_S 60
 #define CONFIG_MAX 4096
-/* Each revocation drops a role, and its retries hold connections during a failover. */
+/* Maximum revocations per second. It is low, because each revocation drops a database role, and its retries hold
+ * connections during a failover. */
 #define RATE_MAX 10
 #define POSTGRES_CONNECTIONS 20
 
@@ -103,7 +104,8 @@ static lapse_result start_node(struct vault *vault, uint32_t node, struct lapse_
     return result;
 }
 
-/* Sends the key until the node is active or a standby. A new node rejects it until it has contacted the leader. */
+/* Sends the unseal key until the node is active or a standby. A new node rejects the key until it has contacted the
+ * leader. */
 static lapse_result unseal_node(struct vault *vault, uint32_t node, struct lapse_error *error)
 {
     const struct peer_wait wait = peer_wait_for("an unsealed node");

@@ -133,7 +133,7 @@ static void call_connect(struct call *call, const char *address)
     call->received = 0;
     lapse_result result =
         tcp_connect(bench_loop_uv(call->writer->loop), address, &options, handler, call, &call->stream, &error);
-    CHECK(lapse_is_ok(result)); /* It fails only for a malformed address. */
+    CHECK(lapse_is_ok(result)); /* Connecting fails immediately only for a malformed address. */
 }
 
 /* The caller fills in the request before it returns to the loop. */

@@ -15,7 +15,8 @@
 
 struct session {
     char id[SESSION_HEX + 1];
-    EVP_MD_CTX *digest; /* NULL after the comparison with the audit log. */
+    /* The running digest of the session's lines; NULL once it has been compared with the audit log. */
+    EVP_MD_CTX *digest;
     uint64_t lines;
 };
 
@@ -24,7 +25,7 @@ struct audit_statements {
     struct session *sessions;
     uint32_t n, capacity;
     struct audit_statements_verdict verdict;
-    char bad[SESSION_HEX + 1]; /* The first session whose statements differ. */
+    char bad[SESSION_HEX + 1]; /* ID of the first session whose statements differ from the audit log. */
     uint64_t bad_lines, bad_expected;
 };
 

@@ -15,8 +15,11 @@ struct audit_statements;
 
 struct audit_statements_verdict {
     uint64_t sessions, lines; /* The numbers of verified sessions and lines. */
-    uint64_t open;            /* Unverified sessions without a final record: they are still open, or the proxy died. */
-    uint64_t elsewhere;       /* Sessions whose lines are not in these files. */
+    /* Number of sessions that cannot be verified, because they have no final record: they are still open, or the proxy
+     * died. */
+    uint64_t open;
+    /* Number of sessions in the audit log whose lines are not in the statement files that were read. */
+    uint64_t elsewhere;
 };
 
 struct audit_statements *audit_statements_new(void);

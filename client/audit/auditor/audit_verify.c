@@ -29,12 +29,12 @@ struct kept {
     struct chain_head hash;
 };
 
-/* A head whose record has not arrived yet. */
+/* A signed head that covers a record which the verifier has not received yet. */
 struct ahead {
     uint64_t epoch, revision, node_id;
     int64_t time_ms;
     struct chain_head hash;
-    bool expected; /* It was passed to audit_verify_expect. */
+    bool expected; /* The head was passed to audit_verify_expect. */
     char from[64];
     char cluster[LIMIT_CLUSTER + 1];
 };
@@ -47,15 +47,19 @@ struct audit_verify {
     enum state state;
     struct chain_head chain;
     uint64_t next, to;       /* The next revision, and the last revision according to the header. */
-    uint64_t records, heads; /* Counts since the header. */
+    uint64_t records, heads; /* Numbers of records and signed heads since the current export's header. */
     uint64_t last_delivered; /* The last revision passed to `on_record`. It may exceed `next` when exports overlap. */
-    struct chain_head previous_end_hash; /* Its hash, which must be the same in all exports. */
-    const char *cluster;                 /* The cluster of all exports; if NULL, the first header determines it. */
-    uint64_t epoch;                      /* The latest allowed epoch, from the newest header. */
-    uint64_t record_epoch;               /* Epoch of the last record; 0 before the first. */
+    /* Hash of the last delivered record. An export that overlaps or continues at this record must have the same
+     * hash. */
+    struct chain_head previous_end_hash;
+    const char *cluster;   /* The cluster of all exports; if NULL, the first header determines it. */
+    uint64_t epoch;        /* The latest allowed epoch, from the newest header. */
+    uint64_t record_epoch; /* Epoch of the last record; 0 before the first. */
     struct audit_verdict verdict;
-    uint64_t nodes;                            /* One bit for each node that has signed a head. */
-    struct kept kept[LIMIT_AUDIT_HASHES_KEPT]; /* Indexed by revision modulo its size; revision 0 is unused. */
+    uint64_t nodes; /* One bit for each node that has signed a head. */
+    /* The hashes of the most recent records, indexed by revision modulo the array's size. Revision 0 marks an unused
+     * slot. */
+    struct kept kept[LIMIT_AUDIT_HASHES_KEPT];
     struct ahead *ahead;
     size_t n_ahead;
 };
@@ -182,7 +186,8 @@ lapse_result audit_verify_head(struct audit_verify *verify, const struct lapse_s
     if (head->revision >= verify->next)
         return ahead_add(verify, &ahead, error);
     if (kept->revision != head->revision || head->revision == 0)
-        return lapse_ok(); /* Its record is no longer kept or precedes the first record, so the head proves nothing. */
+        /* The head's record precedes the first record, or its hash is no longer kept, so the head proves nothing. */
+        return lapse_ok();
     return compare_head(verify, &ahead, kept, error);
 }
 
@@ -278,7 +283,7 @@ lapse_result audit_verify_begin(struct audit_verify *verify, const struct audit_
         return result;
     verify->state = RECORDS;
     verify->epoch = header->epoch;
-    verify->record_epoch = 0; /* This export may overlap the previous one. */
+    verify->record_epoch = 0; /* Restart the epoch check, because this export may overlap the previous export. */
     verify->next = header->from_revision;
     verify->to = header->to_revision;
     verify->records = verify->heads = 0;
@@ -547,7 +552,7 @@ uint64_t audit_verify_position(const struct audit_verify *verify, uint8_t hash[L
 
 lapse_result audit_verify_end(struct audit_verify *verify, struct audit_verdict *verdict, struct lapse_error *error)
 {
-    /* Report the newest head without a record. */
+    /* Report the newest signed head whose record was not found. */
     const struct ahead *missing = NULL;
     for (size_t i = 0; i < verify->n_ahead; i++)
         if (missing == NULL || verify->ahead[i].revision > missing->revision)

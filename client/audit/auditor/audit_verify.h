@@ -26,14 +26,15 @@ struct audit_verify;
 /* The result of a successful verification. */
 struct audit_verdict {
     uint64_t records, heads; /* Totals of all exports; each record is counted once. */
-    uint64_t first, last;    /* Revisions; `last` is `first` - 1 if there are no records. */
-    int64_t last_ms;         /* Time of the last record. */
-    uint64_t signed_to;      /* The newest revision that a valid head covers; 0 if there is none. */
-    uint64_t signed_by;      /* The node that signed that head. */
+    /* Revisions of the first and the last record; `last` is `first` - 1 if there are no records. */
+    uint64_t first, last;
+    int64_t last_ms;    /* Time of the last record. */
+    uint64_t signed_to; /* The newest revision that a valid head covers; 0 if there is none. */
+    uint64_t signed_by; /* ID of the node that signed the newest valid head. */
     int64_t signed_ms;
     uint32_t nodes;           /* Number of nodes that signed a head; IDs above 63 are not counted. */
-    uint32_t expected_met;    /* Number of external heads that match their record. */
-    uint32_t expected_before; /* Number of external heads that are older than the first record. */
+    uint32_t expected_met;    /* Number of heads from audit_verify_expect that match their record. */
+    uint32_t expected_before; /* Number of heads from audit_verify_expect that are older than the first record. */
     uint64_t newer; /* Number of records with unknown fields. Their bytes are verified, but not all their JSON. */
     char cluster[129];
 };

@@ -13,7 +13,8 @@
 #include "client/lib/text/audit_line.h"
 #include "client/lib/text/audit_record.h"
 
-/* An OCSF event is larger than the record that it contains. */
+/* Maximum size of a line. It is twice the usual limit, because an OCSF event is larger than the record that it
+ * contains. */
 #define LINE_MAX_BYTES (2 * LIMIT_AUDIT_LINE)
 
 struct writing {
@@ -54,7 +55,8 @@ static void write_record(void *arg, const struct lapse_audit_record *record)
         struct lapse_error error;
         json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, &error);
         if (event == NULL)
-            event = json_pack("{s:s}", "malformed", error.message); /* The verifier will report this record. */
+            /* Export a malformed event anyway; the verifier will report it. */
+            event = json_pack("{s:s}", "malformed", error.message);
         if (writing->export->ocsf) {
             write_line(writing, audit_ocsf(writing->export->newest->head.cluster, record, event));
             json_decref(event);

@@ -33,8 +33,8 @@ lapse_result audit_source_behind(const struct audit_verify *verify, const struct
                       next - 1, newest->revision);
 }
 
-/* Sets `*from` to the first revision to read from the cluster, and starts its verification. It is the revision after
- * the files, or else the requested or oldest one. */
+/* Sets `*from` to the first revision to read from the cluster, and starts its verification. That revision follows the
+ * last record of the files. Without files, it is the requested revision or the oldest available revision. */
 static lapse_result begin_live(const struct audit_source *source, struct audit_verify *verify,
                                const struct lapse_signed_head *newest, uint64_t *from, struct lapse_error *error)
 {
@@ -102,8 +102,8 @@ static void describe_proof(const struct audit_source *source, struct audit_proof
                  source->keys != NULL ? "" : ", with a key that the cluster itself supplied");
 }
 
-/* Reads all sources. Files are skipped only if there is a single path, because the next path would have to continue
- * it. */
+/* Reads all sources. An archive's files outside the period are skipped only if there is a single path, because a second
+ * path would have to continue the chain without a gap. */
 static lapse_result read_all(const struct audit_source *source, struct audit_verify *verify,
                              const struct lapse_signed_head *newest, struct lapse_error *error)
 {

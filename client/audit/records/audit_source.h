@@ -14,7 +14,8 @@ struct audit_source {
     uint64_t from;               /* The first revision if there are no files; 0 for all records. */
     /* Archive files outside this period may be skipped. If it is NULL, all files are read. */
     const struct audit_span *span;
-    struct audit_keys *keys; /* The keys for signatures; if NULL, those that the cluster reports. */
+    /* The public keys for verifying signatures; if NULL, the keys that the cluster reports are used. */
+    struct audit_keys *keys;
 };
 
 /* The result of the verification. */

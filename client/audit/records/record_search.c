@@ -10,7 +10,7 @@
 
 /* The ACTIVATED record of a grant that may be active at the start of the period. */
 struct held {
-    struct lapse_audit_record record; /* Its revision is 0 if the grant has ended. */
+    struct lapse_audit_record record; /* A copy of the record; its revision is set to 0 when the grant ends. */
     int64_t deadline_ms;
 };
 
@@ -20,7 +20,7 @@ struct search {
     size_t left;
     void (*on_record)(void *arg, const struct lapse_audit_record *record);
     void *arg;
-    struct held *held; /* Sorted by revision. */
+    struct held *held; /* The ACTIVATED records, sorted by revision. */
     size_t n_held, capacity;
     json_t *places; /* Maps a grant's ID to its index in `held`. */
 };

@@ -9,7 +9,8 @@
 #include "client/audit/auditor/audit_event.h"
 #include "client/lib/api.h"
 
-/* The number of revisions per call, without and with a type filter. They limit the work that a failover repeats. */
+/* The number of revisions per call, without and with a type filter. These limits bound the work that is repeated after
+ * a failover. */
 #define REVISIONS_PER_CALL 10000u
 #define FILTERED_REVISIONS_PER_CALL 200000u
 
@@ -26,7 +27,7 @@ lapse_result record_source_check(struct lapse_client *client, uint32_t timeout_m
     return lapse_audit_tail(client, &args, timeout_ms, &callbacks, NULL, error);
 }
 
-/* Reads three records, because those of the initialization and the starter policy have no time. */
+/* Reads the first three records, because the records of the initialization and the starter policy have no time. */
 lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
                                  struct lapse_error *error)
 {
@@ -106,7 +107,8 @@ static void on_previous_head(void *arg, const struct lapse_signed_head *head)
     store_hash(arg, head->revision, head->hash);
 }
 
-/* The head at the end of the response has the hash too, even if the node no longer keeps the record. */
+/* The signed head at the end of the response also contains the wanted hash, even if the node no longer keeps the
+ * record. */
 lapse_result record_source_previous(struct lapse_client *client, uint32_t timeout_ms, uint64_t from,
                                     uint8_t hash[LAPSE_AUDIT_HASH_BYTES], struct lapse_error *error)
 {

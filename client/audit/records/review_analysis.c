@@ -81,7 +81,8 @@ bool review_member_is_wide(const char *member)
     if (len == 0 || member[len - 1] != '*')
         return false;
     size_t skip = strncmp(member, scheme, strlen(scheme)) == 0 ? strlen(scheme) : 0;
-    /* Skip the kind or the domain. The name follows it, or in a SPIFFE ID the first segment of the path. */
+    /* Skip the principal's kind or trust domain. The name follows the kind; in a SPIFFE ID, it follows the first
+     * segment of the path. */
     const char *rest = strpbrk(member + skip, skip > 0 ? "/" : ":");
     if (rest == NULL)
         return true;
@@ -139,7 +140,8 @@ static bool has_privileged_role(const struct lapse_role_binding *binding)
     return false;
 }
 
-/* Reports a binding for all principals of a kind, and a binding for a prefix with any role other than requester. */
+/* Reports a role assignment to all principals of a kind, and an assignment to a name prefix of any role other than
+ * requester. */
 static void check_role(struct analysis *a, const struct lapse_role_binding *binding)
 {
     char roles[128] = "";
@@ -167,7 +169,7 @@ static int compare_spans(const void *x, const void *y)
     return order != 0 ? order : a->end_ms < b->end_ms ? -1 : a->end_ms > b->end_ms;
 }
 
-/* Spans of one subject and one resource. */
+/* The active periods of one subject's grants for one resource. */
 struct group {
     const struct review_span *spans;
     size_t n;
@@ -264,7 +266,8 @@ static bool is_prober(const struct analysis *a, const char *subject)
     return false;
 }
 
-/* Returns whether the group consists of a prober's short grants. With one long grant, it is reviewed like any other. */
+/* Returns whether the group consists of a prober's short grants. A group with even one long grant is reviewed like any
+ * other group. */
 static bool is_probe_group(const struct analysis *a, struct group group)
 {
     for (size_t i = 0; i < group.n; i++)

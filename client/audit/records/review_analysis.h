@@ -8,25 +8,26 @@
 struct review_span {
     const char *subject, *resource, *ticket;
     int64_t begin_ms;
-    int64_t end_ms;    /* When it ended, or the current time for an active grant. */
-    int64_t length_ms; /* From its start to its deadline. */
+    int64_t end_ms;    /* When the grant ended, or the current time for an active grant. */
+    int64_t length_ms; /* Time from the grant's start to its deadline. */
 };
 
 struct review_input {
-    int64_t from_ms, now_ms; /* The period; `from_ms` is less than `now_ms`. */
+    int64_t from_ms, now_ms; /* The review period; `from_ms` is less than `now_ms`. */
     const struct lapse_eligibility *eligibilities;
     size_t n_eligibilities;
     const struct lapse_role_binding *roles;
     size_t n_roles;
-    const struct review_span *spans; /* One per grant, in any order. Time before the period is ignored. */
+    /* The active period of each grant, in any order. Time before the review period is ignored. */
+    const struct review_span *spans;
     size_t n_spans;
 };
 
 struct review_limits {
-    int64_t dormant_ms;      /* An eligibility that is unused for this long is dormant. */
-    int64_t expires_ms;      /* An eligibility that expires within this time is reported. */
-    int64_t long_ms;         /* Longer grants are reported. */
-    int64_t gap_ms;          /* Longest gap between a grant and its renewal. */
+    int64_t dormant_ms; /* An eligibility is dormant if it has been unused for this duration. */
+    int64_t expires_ms; /* An eligibility that expires within this time is reported. */
+    int64_t long_ms;    /* Grants with a longer duration than this are reported. */
+    int64_t gap_ms; /* A grant counts as a renewal if it starts within this time after the previous grant has ended. */
     uint32_t in_a_row;       /* Minimum number of consecutive grants that is reported. */
     uint32_t standing_share; /* Access for more than this percentage of the period is standing access. */
 };
@@ -40,7 +41,9 @@ enum review_kind {
     REVIEW_RENEWED,  /* Consecutive grants. */
     REVIEW_STANDING, /* Access for most of the period. */
     REVIEW_WIDE_ROLE,
-    REVIEW_PROBE, /* A prober's short grants. It replaces their other findings, except for REVIEW_STANDING. */
+    /* A prober's short grants. This finding replaces all other findings about those grants, except for
+     * REVIEW_STANDING. */
+    REVIEW_PROBE,
     REVIEW_KINDS
 };
 const char *review_kind_name(enum review_kind kind); /* For example "DORMANT". */

@@ -16,8 +16,8 @@ struct reading {
     uint64_t before; /* The revision of `hash`, which precedes the next record. */
     uint8_t hash[LAPSE_AUDIT_HASH_BYTES];
     struct audit_verify *verify;  /* Verifies the records that await their signed head; NULL if there are none. */
-    struct audit_trailer trailer; /* The counts for those records. */
-    uint64_t last;                /* The revision of the awaited head. */
+    struct audit_trailer trailer; /* Numbers of the records and heads that `verify` has received. */
+    uint64_t last;                /* Revision of the signed head that will prove the records in `verify`. */
     uint64_t first, n;            /* The first revision, and the number of all records received. */
     struct audit_verdict verdict;
     struct lapse_error error; /* The first error; LAPSE_OK if there is none. */

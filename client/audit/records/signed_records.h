@@ -13,7 +13,8 @@ struct signed_records {
     struct lapse_client *client;
     uint32_t timeout_ms; /* Timeout of each call. */
     const struct lapse_audit_head *newest;
-    const struct audit_keys *keys; /* If NULL, the keys that the cluster reports are used. */
+    /* The public keys for verifying signatures; if NULL, the keys that the cluster reports are used. */
+    const struct audit_keys *keys;
     /* Selects all records of this grant, for callers that may read only their own grants. If it is NULL, `revisions`
      * selects the records, and must be sorted and unique. */
     const char *grant_id;

@@ -16,8 +16,8 @@ lapse_result use_source_gaps(struct lapse_client *client, uint32_t timeout_ms, u
                              struct unused *unused, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result use_source_eligibility(struct lapse_client *client, uint32_t timeout_ms, struct unused *unused,
                                     struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads all of the above, the live grants, and the grants and uses of the last `since_ms` milliseconds, as far as the
- * nodes keep them. */
+/* Reads the enforcement points, the gaps in their usage records, the live grants, and the grants and uses of the last
+ * `since_ms` milliseconds, as far as the nodes keep them. */
 lapse_result use_source_all(struct lapse_client *client, uint32_t timeout_ms, int64_t since_ms, struct unused *unused,
                             struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -18,10 +18,11 @@
 #include "client/lib/text/message_json.h"
 #include "proto/grant/grant.h"
 
-/* A grant may have a billion uses, so the timeline shows only the first ones and counts the others. */
+/* Maximum number of uses in the timeline. A grant may have a billion uses, so later uses are only counted. */
 #define USES_SHOWN 50
 #define ENTRIES_MAX 5000
-/* An expiry is recorded within milliseconds, unless the cluster was down. */
+/* An expiry that was recorded at least this long after the deadline is shown as late. It is normally recorded within
+ * milliseconds, unless the cluster was down. */
 #define LATE_RECORD_MS 1000
 
 struct evidence *evidence_new(const char *grant_id, bool from_start)
@@ -215,7 +216,7 @@ static void add_end_entry(struct evidence *evidence, const struct lapse_audit_re
                      : *by == '\0'                        ? describe_actor(event)
                                                           : by);
     const char *reason = audit_text(event, "grant.reason");
-    /* These two cases are grants that waited for their subject's first login. */
+    /* The next two cases apply to grants that were waiting for their subject's first login. */
     if (*by == '\0' && *reason != '\0' && strcmp(type, "EVENT_DENIED") == 0)
         snprintf(title, sizeof title, "Denied by the rules");
     else if (*reason != '\0' && strcmp(type, "EVENT_TIMED_OUT") == 0)
@@ -294,7 +295,7 @@ static void handle_session(struct evidence *evidence, const struct lapse_audit_r
     snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
     json_t *known = json_object_get(evidence->sessions, key);
     if (began && known != NULL && audit_number(known, "started_ms") == audit_number(session, "started_ms")) {
-        /* A new instance of the point has repeated the report. */
+        /* A restarted enforcement point has reported the same session again. */
         json_object_set_new(known, "reported_revision", json_integer((json_int_t)record->revision));
         return;
     }
@@ -406,7 +407,8 @@ void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_e
         }
     for (size_t i = 0; i < n; i++) {
         exposure = message_json(&schema_exposure, &exposures[i]);
-        /* A node that no longer stores the grant matches it with every widened exposure. */
+        /* A node that no longer stores the grant returns every widened exposure (one that covers more than the grants
+         * it lists), so filter those here. */
         if (!exposures[i].widened || concerns_grant(evidence, exposure))
             (void)exposure_trail_follow(evidence->exposures, exposure);
         json_decref(exposure);

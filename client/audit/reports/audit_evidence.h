@@ -25,8 +25,8 @@ void evidence_free(struct evidence *evidence);
 void evidence_add(void *evidence, const struct lapse_audit_record *record, const json_t *event);
 /* Returns the ID of the barrier of the grant's final event, or 0 if the records name none. */
 uint64_t evidence_barrier_id(const struct evidence *evidence);
-/* Adds the state of the revocation's barrier as a node reports it. No record has that state before the first
- * receipt. */
+/* Adds the state of the revocation's barrier as a node reports it. The audit records do not contain that state before
+ * the first receipt. */
 void evidence_barrier(struct evidence *evidence, const struct lapse_barrier *barrier);
 /* Adds the exposures that a node lists for the grant now. Call it after evidence_barrier. */
 void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_exposure *exposures, size_t n);
@@ -34,7 +34,8 @@ void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_e
 json_t *evidence_exposures(const struct evidence *evidence);
 /* Returns true if the grant was activated, but no use of it is recorded. */
 bool evidence_lacks_use(const struct evidence *evidence);
-/* Determines whether a grant without recorded use is proven to be unused. Without this call, that remains unknown. */
+/* Determines whether a grant without recorded use is proven to be unused. Without this call, the document leaves that
+ * question open. */
 void evidence_classify_use(struct evidence *evidence, struct use_gaps *gaps);
 /* Returns whether any record of the grant was added. */
 bool evidence_found(const struct evidence *evidence);
@@ -46,7 +47,7 @@ struct evidence_proof {
     const char *text; /* How the records were verified, or why they were not. */
     const char *cluster;
     uint64_t from, signed_to;
-    uint64_t node_id; /* The node that signed the head. */
+    uint64_t node_id; /* ID of the node that signed the head which proves the records. */
     int64_t signed_ms;
 };
 

@@ -105,8 +105,9 @@ bool evidence_add_barrier_completion(struct evidence *evidence, const json_t *ev
     return true;
 }
 
-/* Returns whether the barrier has a receipt of a check-only point, the only kind that is marked `not_ended` without a
- * reason. Resolving exposures does not change such a receipt's effect on the outcome. */
+/* Returns whether the barrier has a receipt from a point that only checks access and cannot terminate sessions. Only
+ * these receipts are marked `not_ended` without a reason. Resolving exposures does not change their effect on the
+ * outcome. */
 static bool has_check_only_receipt(const struct evidence *evidence, const json_t *barrier)
 {
     size_t i;
@@ -123,15 +124,15 @@ const char *evidence_outcome(const struct evidence *evidence, const json_t *barr
     const int64_t n = audit_number(barrier, "exposures");
     if (audit_member(barrier, "current_outcome") != NULL)
         return audit_text(barrier, "current_outcome");
-    /* The event lists only the first exposures. If there were more, only a node can report whether they are
-     * resolved. */
+    /* The event lists only a limited number of exposures. If the barrier had more, only a node can report whether they
+     * are resolved. */
     if (n == 0 || n != audit_number(barrier, "exposures_followed") ||
         exposure_trail_find_open(evidence->exposures) != NULL)
         return audit_text(barrier, "outcome");
     return has_check_only_receipt(evidence, barrier) ? "OUTCOME_NOT_ENDED" : "OUTCOME_ENFORCED";
 }
 
-/* Counts a receipt. Returns true for the barrier's last one. */
+/* Counts a receipt. Returns true if it is the barrier's last receipt. */
 static bool count_receipt(json_t *barrier, const json_t *receipt)
 {
     static const char *const levels[][2] = {{"RECEIPT_ENFORCED", "enforced"},

@@ -175,7 +175,7 @@ static void check_sessions(struct checks *checks, const struct evidence *evidenc
         const json_t *termination = find_termination(evidence, session);
         open += audit_number(session, "ended_ms") == 0 && termination == NULL;
         resolved += termination != NULL;
-        /* The check shows the weakest evidence. */
+        /* Of all these sessions, show the one with the weakest evidence of termination. */
         if (termination != NULL && (shown == NULL || exposure_is_attested(termination) > exposure_is_attested(shown)))
             shown = termination;
         late += session_end_late_ms(evidence->leases, session, ended_ms) != 0;
@@ -265,7 +265,7 @@ static bool has_outcome(const struct evidence *evidence, const json_t *barrier, 
     return strcmp(evidence_outcome(evidence, barrier), outcome) == 0;
 }
 
-/* Without points, the event BARRIER_COMPLETED is omitted only if the command has succeeded. */
+/* Returns whether the revocation needed no confirmation. For a barrier without points, a missing BARRIER_COMPLETED event means that the command has succeeded. */
 static bool needs_no_confirmation(const struct evidence *evidence, const json_t *barrier)
 {
     return json_is_true(audit_member(barrier, "done")) && audit_number(barrier, "points") == 0 &&
@@ -273,8 +273,8 @@ static bool needs_no_confirmation(const struct evidence *evidence, const json_t 
             (has_outcome(evidence, barrier, "OUTCOME_ENFORCED") && audit_number(barrier, "exposures") == 0));
 }
 
-/* Checks a barrier that only a node has reported. Either no point had to confirm, or the confirmations are still
- * pending. */
+/* Checks a barrier that a node has reported, but that the audit records do not contain. Either no point had to confirm,
+ * or the confirmations are still pending. */
 static void check_unrecorded(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
 {
     bool done = json_is_true(audit_member(barrier, "done")), none = needs_no_confirmation(evidence, barrier);

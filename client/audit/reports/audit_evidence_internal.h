@@ -7,7 +7,7 @@
 struct evidence {
     char *id;
     bool from_start;
-    json_t *grant;      /* As of its last record; NULL before the first record. */
+    json_t *grant;      /* The grant as of its last record; NULL before the first record. */
     json_t *timeline;   /* Entries in revision order. */
     uint64_t n_omitted; /* Number of entries that were omitted from `timeline`. */
     json_t *sessions;   /* The latest state of each session, by session ID and point. */
@@ -19,15 +19,18 @@ struct evidence {
     size_t approvals_seen;
     uint64_t uses_seen;
     int64_t uses_first_ms, uses_last_ms;
-    json_t *use; /* The use at all points (use_sum.h). Without any use, it also has "never_used" and "summary". */
-    /* The enforcement of the revocation. */
+    /* The grant's uses at all points (use_sum.h). If there are none, the object also has "never_used" and "summary". */
+    json_t *use;
+    /* The next members describe how the revocation was enforced. */
     uint64_t end_revision;
-    uint64_t barrier;         /* The barrier of the grant's final event; 0 if unknown. */
-    uint32_t points_in_scope; /* Points that the records show as registered when the grant ended. */
-    json_t *named;            /* Maps the IDs of this grant and its ancestors to their recorded barrier IDs. */
-    json_t *barriers;         /* Barriers by ID. "unrecorded" marks a barrier that only a node has reported. */
-    json_t *receipts;         /* The receipts of the barriers in `named`. */
-    /* A trail of the exposures that concern the grant or match its barrier. The grants of a task share it. */
+    uint64_t barrier; /* The barrier of the grant's final event; 0 if unknown. */
+    /* Number of enforcement points that, according to the records, were registered when the grant ended. */
+    uint32_t points_in_scope;
+    json_t *named;    /* Maps the IDs of this grant and its ancestors to their recorded barrier IDs. */
+    json_t *barriers; /* Barriers by ID. "unrecorded" marks a barrier that only a node has reported. */
+    json_t *receipts; /* The receipts of the barriers in `named`. */
+    /* The exposures that concern the grant or match its barrier (exposure_trail.h). The grants of a task share this
+     * object. */
     json_t *exposures;
     /* Data from records that may become relevant later. */
     json_t *parents;            /* Maps each delegated grant to its parent. */
@@ -35,7 +38,7 @@ struct evidence {
     json_t *advisory;           /* A point that enforced the grant but could be bypassed; NULL if none is recorded. */
     json_t *leases;             /* The lease of each point, by ID. */
     json_t *policies;           /* The newest version of each policy, by name. */
-    struct task_timeline *task; /* NULL if the grant has not started a task. */
+    struct task_timeline *task; /* The timeline of the task that this grant has started; NULL if it has started none. */
 };
 
 /* Returns a new timeline entry. `kind` is "request", "decision", "access", "end", "enforcement", "review" or "lock". */

@@ -16,7 +16,7 @@ static bool has_ended(const json_t *session)
            has_outcome(session, "TOOL_CALL_NOT_SENT");
 }
 
-/* An unknown outcome from a later release also counts as possibly running. */
+/* A tool call with an unknown outcome value, from a later release, also counts as possibly running. */
 bool call_may_be_running(const json_t *session)
 {
     return audit_member(session, "tool_call_outcome") != NULL && !has_outcome(session, "TOOL_CALL_UNSPECIFIED") &&

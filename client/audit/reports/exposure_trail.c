@@ -114,8 +114,8 @@ static bool is_same_entry(const json_t *event, const json_t *other)
            has_value(event, "exposure.principal", audit_text(other, "exposure.principal"));
 }
 
-/* The store opens a successor before it emits REPLACED, but opens the remainder of a split exposure after the
- * attestation. */
+/* The store emits the event that opens a replacement before it emits REPLACED for the old exposure. When an attestation
+ * splits an exposure, however, the remainder is opened after the attestation. */
 const json_t *exposure_trail_add(json_t *trail, const json_t *event, bool is_relevant)
 {
     char key[KEY_SIZE];

@@ -11,14 +11,15 @@
 /* The access of one grant. */
 struct exposed_access {
     const char *grant_id, *subject, *resource;
-    int64_t started_ms; /* 0 if it was never activated. */
-    int64_t ended_ms;   /* 0 if it has not ended. */
+    int64_t started_ms; /* When the grant was activated; 0 if it never was. */
+    int64_t ended_ms;   /* When the grant ended; 0 if it has not ended. */
 };
 
-/* Returns true if the exposure lists the grant or its task, or is widened and may cover it. This selects the records
- * that a document shows. The outcome of a command comes from the cluster. */
+/* Returns true if the exposure lists the grant or its task, or if it is widened beyond its list of grants and may cover
+ * this grant. The result only selects the records that a document shows; the outcome of a command comes from the
+ * cluster. */
 bool exposure_concerns(const json_t *exposure, const struct exposed_access *access);
-/* Returns true if an operator or the maximum duration of work has resolved the exposure. */
+/* Returns true if an operator's attestation, or the expiry of `max-work-ms`, has resolved the exposure. */
 bool exposure_is_attested(const json_t *exposure);
 #define EXPOSURE_TEXT_SIZE 1024
 /* Writes one line about an exposure: its cause if it is open, otherwise how it was resolved. Returns `out`. */

@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 void html_begin(FILE *out, const char *title);
-/* Returns the content of <style>, for a content security policy. It is the same in all pages. */
+/* Returns the content of <style>, for a content security policy. The content is the same in all pages. */
 const char *html_style(void);
 void html_end(FILE *out, const char *footer);
 

@@ -25,8 +25,8 @@ void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t
 
 struct plot_span {
     const char *label;
-    int64_t from_ms, to_ms; /* They are equal for a point in time. */
-    const char *tone;       /* "wait", "open", "use" or "end". */
+    int64_t from_ms, to_ms; /* Start and end of the span; they are equal for a point in time. */
+    const char *tone;       /* The span's colour: "wait", "open", "use" or "end". */
 };
 
 /* Draws a timeline with one row for each span. */

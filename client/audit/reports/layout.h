@@ -19,7 +19,7 @@ enum block_kind {
     BLOCK_SUBSECTION, /* A heading within a section. */
     BLOCK_PARAGRAPH,
     BLOCK_VERDICT,  /* A highlighted statement, followed by one cell for each reason. */
-    BLOCK_LIST,     /* One cell for each item. */
+    BLOCK_LIST,     /* A list, with one cell for each item. */
     BLOCK_FACTS,    /* Pairs of a name and a value. */
     BLOCK_FIGURES,  /* Pairs of a name and a value, highlighted. */
     BLOCK_TABLE,    /* Rows of `n_columns` cells. The first row has the column titles. */
@@ -78,7 +78,7 @@ typedef char *(*field_formatter)(const json_t *object, const char *path);
 struct field {
     const char *title;
     const char *path;
-    field_formatter format;                    /* NULL for a string. */
+    field_formatter format;                    /* Formats the member; NULL if the member is a plain string. */
     const char *(*style_of)(const char *text); /* Returns the style of a badge in a table; may be NULL. */
 };
 

@@ -8,9 +8,10 @@
 
 struct record_range {
     const char *cluster, *proof; /* The cluster's name, and a description of how the records were verified. */
-    uint64_t first, last;        /* Revisions; 0 if there are no records. */
-    int64_t first_ms;            /* Time of the first record that has one, or 0. */
-    int64_t until_ms;            /* No later record exists up to this time. */
+    uint64_t first, last;        /* Revisions of the first and the last record; 0 if there are no records. */
+    int64_t first_ms;            /* Time of the first record that has a timestamp, or 0. */
+    /* The time up to which the range is known to be complete: no record follows `last` before this time. */
+    int64_t until_ms;
 };
 
 /* Extends the range by the next record. */

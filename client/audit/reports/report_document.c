@@ -212,7 +212,7 @@ static json_t *period_json(const struct record_range *records, int64_t from_ms, 
                      "from_start", records->first == 1, "proof", records->proof);
 }
 
-/* Counts the sessions whose grant has no record. That is meaningful only if the records start at revision 1. */
+/* Counts the sessions whose grant has no record. The count is meaningful only if the records start at revision 1. */
 static void count_ownerless(const struct report *report, json_t *counts, json_t *session_findings)
 {
     const char *grant;

@@ -156,10 +156,10 @@ static void handle_session(struct report *report, const json_t *event)
     char id[512]; /* Enforcement points choose their session IDs, so two points may use the same ID. */
     snprintf(id, sizeof id, "%s %s", audit_text(event, "session.id"), audit_text(event, "session.point"));
     if (has_type(event, "EVENT_SESSION_ENDING"))
-        return; /* A later event records the termination. */
+        return; /* This event only requests the termination; a later event records it. */
     if (has_type(event, "EVENT_SESSION_STARTED")) {
         if (strcmp(audit_text(json_object_get(report->sessions, id), "grant_id"), grant_id) == 0)
-            return; /* A new instance of the point has repeated the report. */
+            return; /* A restarted enforcement point has reported the same session again. */
         count_event(report, event, "sessions");
         json_object_set(report->sessions, id, audit_member(event, "session"));
     } else {
@@ -167,7 +167,7 @@ static void handle_session(struct report *report, const json_t *event)
     }
     if (history != NULL)
         check_session(report, history, event);
-    else /* The grant may still arrive with its final record. */
+    else /* The session's grant is not known yet, but may still arrive with its final record. */
         json_array_append(array_of(report->ownerless, grant_id), (json_t *)(uintptr_t)event);
 }
 
@@ -287,7 +287,7 @@ static void handle_receipts(struct report *report, const json_t *event)
         char key[32];
         snprintf(key, sizeof key, "%" PRId64, audit_number(receipt, "barrier"));
         json_array_append_new(array_of(report->open_receipts, key), json_integer(audit_number(receipt, "time_ms")));
-        /* An exposure counts only while it is open. A check-only point has no recorded exposures. */
+        /* An exposure counts only while it is open. A point that only checks access has no recorded exposures. */
         if (json_is_true(audit_member(receipt, "not_ended")) &&
             json_object_get(report->exposed_points, audit_text(receipt, "point")) == NULL &&
             report_in_period(report, audit_number(event, "time_ms")))
@@ -404,7 +404,8 @@ static void handle_event(struct report *report, const json_t *event)
            *campaign = audit_member(event, "campaign");
     if (audit_number(event, "time_ms") >= report->to_ms)
         return;
-    /* A check-only point may reuse the ID of another point. Events omit its `termination`, which is the default value. */
+    /* A point that only checks access may reuse the ID of another point. Its events omit `termination`, because that
+     * has the default value. */
     if (has_type(event, "EVENT_POINT_REGISTERED") && audit_member(point, "termination") == NULL)
         json_object_del(report->exposed_points, audit_text(point, "id"));
     if (has_type(event, "EVENT_RECEIPTS")) {

@@ -17,14 +17,14 @@
 #include "client/audit/reports/record_range.h"
 #include "client/audit/reports/unused.h"
 
-/* An active grant that lasts longer counts as standing access. */
+/* An active grant whose duration exceeds this counts as standing access. */
 #define REPORT_LONG_MS (8LL * 3600 * 1000)
 /* Grants of one subject for one resource with gaps of at most this length count as renewals. A sequence of at least
  * REPORT_RENEWALS grants is listed. */
 #define REPORT_RENEWAL_GAP_MS (3600LL * 1000)
 #define REPORT_RENEWALS 3
-/* A prober reports every hour. A probe target without a report for this long is listed as untested, until its last
- * report is more than a week older than the period. */
+/* A probe target is listed as untested if its last report is older than this; a prober reports every hour. The target
+ * is dropped from the list once that report is more than a week older than the period. */
 #define REPORT_PROBE_STALE_MS (2LL * 3600 * 1000)
 #define REPORT_PROBE_RETENTION_MS (7LL * 24 * 3600 * 1000)
 /* Maximum number of items in a list. The document also has the total. */

@@ -26,7 +26,7 @@ json_t *report_row_of(json_t *rows, const char *key)
     return row;
 }
 
-/* A grant and its rows, which are looked up when they are first needed. */
+/* A grant, and the report's table rows that count it. The rows are looked up when they are first needed. */
 struct counted {
     const struct grant_history *grant;
     json_t *rule, *resource;
@@ -219,7 +219,7 @@ void grant_counts_free(struct grant_counts *counts)
 struct judging {
     const struct report *report;
     uint64_t first;        /* Revision of the first record. */
-    json_t *open_sessions; /* Its keys are the grants with open sessions. */
+    json_t *open_sessions; /* A JSON object whose keys are the IDs of the grants with open sessions. */
 };
 
 /* Only a revocation needs confirmations. Enforcement points detect the other terminal states themselves. */

@@ -15,18 +15,19 @@ void numbers_add(struct numbers *numbers, int64_t value);
 /* A grant as of its last record. There may be a million grants, so it has only the members that are counted. */
 struct grant_history {
     char *id, *subject, *resource;
-    char *rule; /* "policy / rule" */
+    char *rule; /* The rule that decided the grant, as "policy / rule". */
     enum lapse_grant_state state;
     bool automatic, needs_manual_approval, break_glass, has_reason, has_ticket;
-    bool is_decided;   /* It has all required approvals, or a known rule approved it. */
-    uint64_t revision; /* Revision of its last record. */
+    bool is_decided;   /* The grant has all required approvals, or a known rule approved it. */
+    uint64_t revision; /* Revision of the grant's last record. */
     uint64_t requested_revision;
     int64_t requested_ms, activated_ms, deadline_ms, ended_ms;
     int64_t approvals_ms[LIMIT_APPROVALS];
     uint32_t n_approvals;
-    uint64_t barrier_id; /* The barrier of its final event; 0 if there is none. */
-    bool has_no_points;  /* No point has to confirm its end. */
-    /* The actions of a short grant that its subject requested, which may belong to a probe; otherwise NULL. */
+    uint64_t barrier_id; /* The barrier of the grant's final event; 0 if there is none. */
+    bool has_no_points;  /* No enforcement point has to confirm that the grant has ended. */
+    /* The grant's actions if it is short and its subject requested it, because it may then belong to a prober;
+     * otherwise NULL. */
     char *own_actions;
     uint32_t n_sessions; /* Number of sessions that started in the period. */
 };
@@ -40,18 +41,19 @@ struct report {
     size_t n_histories, capacity;
     json_t *by_id;     /* Maps a grant's ID to its index in `histories`. */
     json_t *confirmed; /* Complete barriers by ID: true, or the exposures that prevented their success. */
-    json_t *reviewed;  /* Its keys are the grants with a closed review. */
+    json_t *reviewed;  /* A JSON object whose keys are the IDs of the grants with a closed review. */
     json_t *leases;    /* The lease of each point, by ID. */
     json_t *roles, *eligibility, *locks, *reviews, *campaigns; /* The current objects, by name. */
     json_t *sessions;                                          /* The open sessions, by ID and point. */
-    json_t *ownerless;                               /* Session events whose grant is not known yet, by grant. */
-    json_t *session_findings, *offboarded, *misused; /* Arrays. */
-    struct numbers barriers, receipts;               /* Latencies in milliseconds. */
-    json_t *not_ended;                               /* Check-only points that may have kept sessions open, by ID. */
-    json_t *exposed_points; /* IDs of the points whose unverified sessions are recorded as exposures. */
-    json_t *exposures;      /* The open exposures, by ID. */
-    json_t *attestations;   /* The first exposures that were attested in the period. */
-    json_t *probe_targets;  /* The probe results of the period, by target, resource and prober. */
+    json_t *ownerless; /* Session events whose grant is not known yet, by grant. */
+    /* JSON arrays of the session findings, the offboardings, and the break-glass reviews that found misuse. */
+    json_t *session_findings, *offboarded, *misused;
+    struct numbers barriers, receipts; /* Latencies in milliseconds. */
+    json_t *not_ended;                 /* Points that only check access and may have kept sessions open, by ID. */
+    json_t *exposed_points;            /* IDs of the points whose unverified sessions are recorded as exposures. */
+    json_t *exposures;                 /* The open exposures, by ID. */
+    json_t *attestations;              /* The exposures that were attested in the period, up to the limit of a list. */
+    json_t *probe_targets;             /* The probe results of the period, by target, resource and prober. */
     json_t *scans;         /* Scans of standing access, by name: the last scan, and its current and removed findings. */
     json_t *tested;        /* Maps "PROBER RESOURCE" to first_ms, last_ms and the number of rounds between them. */
     json_t *open_receipts; /* Receipt times by barrier, until BARRIER_COMPLETED provides the start time. */
@@ -99,21 +101,21 @@ struct grant_counts {
     json_t *counts;         /* Counters such as "requested" and "expired". */
     /* Map "policy / rule" and resources to counters: {"active": 3, "requested": 1, ...}. */
     json_t *by_rule, *by_resource;
-    json_t *probes;   /* See report_count_probes. */
+    json_t *probes;   /* The probers' grants; see report_count_probes. */
     json_t *renewals; /* Maps "subject resource" to {"ended_ms", "chain", "longest"}. */
-    json_t *in_force; /* The first of the grants that were active in the period. */
+    json_t *in_force; /* The grants that were active in the period, up to the limit of a list. */
     json_int_t n_in_force;
-    struct numbers durations;               /* In milliseconds. */
+    struct numbers durations;               /* The durations of the grants in milliseconds. */
     struct numbers began, revoked;          /* The times of activations and revocations in the period. */
-    const struct grant_history **histories; /* Sorted by activation time. */
+    const struct grant_history **histories; /* The grants, sorted by activation time. */
     size_t n;
 };
 
 /* Counts the grants of the report. The totals are added to `counts`, which is borrowed. */
 struct grant_counts *grant_counts_new(const struct report *report, const struct record_range *records, json_t *counts);
 void grant_counts_free(struct grant_counts *counts);
-/* Counts the ended grants with complete evidence, and lists what the others lack. `first` is the revision of the first
- * record. */
+/* Counts the ended grants with complete evidence, and lists the missing evidence of the other ended grants. `first` is
+ * the revision of the first record. */
 json_t *report_evidence(const struct report *report, const struct grant_counts *counts, uint64_t first);
 /* Returns when the grant ended, or its deadline if it has not ended. */
 static inline int64_t report_end_of(const struct grant_history *grant)

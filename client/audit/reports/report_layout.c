@@ -274,7 +274,7 @@ static void add_standing_access(struct layout *layout, const json_t *document)
                         renewals);
 }
 
-/* Adds a table of the findings that are, or are not, expected. */
+/* Adds a table of either the expected or the unexpected findings in a database. */
 static void add_database_findings(struct layout *layout, const json_t *database, bool expected)
 {
     static const struct field columns[] = {{"Kind", "kind"},

@@ -83,7 +83,8 @@ void report_add_probe_result(struct report *report, const json_t *event)
 
 /* --- Grants ------------------------------------------------------------------------------------------------------- */
 
-/* A prober reports every hour. If it has stopped reporting on a resource, it has no reason to have grants for it. */
+/* A prober reports every hour. Its grants for a resource count as probe grants only while it reports results for that
+ * resource. */
 bool report_is_probe_grant(const struct report *report, const struct grant_history *grant)
 {
     char key[REPORT_PROBE_KEY], hour[32];

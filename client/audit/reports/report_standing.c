@@ -27,7 +27,8 @@ void report_add_standing_scan(struct report *report, const json_t *event)
     const int64_t time_ms = audit_number(event, "time_ms");
     char key[LIMIT_POLICY + LIMIT_STANDING_ACCOUNT + LIMIT_REASON + 3];
     size_t i;
-    /* The cluster had dropped this database, and starts a new list. */
+    /* A different `first_ms` means that the cluster has dropped its findings for this database, and has started a new
+     * list. */
     if (audit_number(entry, "scan.first_ms") != audit_number(scan, "first_ms"))
         json_object_del(entry, "findings");
     json_object_set(entry, "scan", scan);
@@ -42,8 +43,8 @@ void report_add_standing_scan(struct report *report, const json_t *event)
         }
         json_object_del(findings, key);
         json_object_set_new(finding, "absent_since_ms", json_integer(time_ms));
-        /* A finding may leave a truncated list merely to free capacity, so count removals only for scans without a
-         * problem. */
+        /* If the list of findings is truncated, a finding may leave it merely to free capacity. Removals are therefore
+         * counted only for scans without a problem. */
         if (report_in_period(report, time_ms) && *audit_text(scan, "problem") == '\0') {
             report_increment(entry, "n_gone");
             if (json_object_size(gone) < REPORT_LIST)

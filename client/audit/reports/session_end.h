@@ -8,7 +8,8 @@
 
 /* Stores the lease of a POINT_REGISTERED event under the point's ID. Ignores other events. */
 void session_end_record_lease(json_t *leases, const json_t *event);
-/* Returns how long the session's point may take to terminate it. This is the default lease if none is recorded. */
+/* Returns how long the session's enforcement point may take to terminate the session: its lease, or the default lease
+ * if none is recorded. */
 int64_t session_end_allowed_ms(const json_t *leases, const json_t *session);
 /* Returns how long the session outlived its grant, or 0 if it was terminated in time or is still open. */
 int64_t session_end_late_ms(const json_t *leases, const json_t *session, int64_t grant_ended_ms);

@@ -17,11 +17,11 @@
 #include "client/audit/reports/calls.h"
 
 #define DETAIL 1024
-/* Maximum number of findings of other grants that are listed individually. */
+/* Maximum number of findings that are listed individually for the task's grants other than its first. */
 #define FAULTS_SHOWN 20
 
 struct task_timeline {
-    json_t *task;             /* As of its last record. */
+    json_t *task;             /* The task as of its last record. */
     json_t *timeline;         /* The entries for the task's own records. */
     json_t *refused;          /* The requests that were refused or sent to manual approval, in order. */
     json_t *index_by_id;      /* Maps a grant's ID to its index in `grants`. */
@@ -80,7 +80,8 @@ static void handle_task(struct task_timeline *timeline, const struct lapse_audit
     } else {
         const json_t *refusal = json_array_get(refusals, json_array_size(refusals) - 1);
         record_refused(timeline, event, refusal, "refused", audit_text(refusal, "reason"));
-        if (*audit_text(refusal, "grant_id") != '\0') /* The grant's own record follows. */
+        /* Skip a request that has become a grant, because that grant's own record follows. */
+        if (*audit_text(refusal, "grant_id") != '\0')
             return;
         snprintf(title, sizeof title, "%s on %s: Refused", audit_text(refusal, "subject"),
                  audit_text(refusal, "resource"));
@@ -89,8 +90,8 @@ static void handle_task(struct task_timeline *timeline, const struct lapse_audit
     json_array_append_new(timeline->timeline, entry);
 }
 
-/* Starts the evidence of another grant. It has missed the earlier records, so it shares the parents, enforcement points
- * and exposures of the first grant. */
+/* Starts the evidence of a further grant of the task. That evidence has missed the earlier records, so it shares the
+ * parents, enforcement points and exposures of the first grant. */
 static void add_grant(const struct evidence *first, const char *id)
 {
     struct task_timeline *timeline = first->task;
@@ -175,7 +176,7 @@ struct joining {
 static void add_check(struct joining *joining, const char *what, const char *status, const char *detail)
 {
     json_t *checks = audit_member(joining->document, "checks");
-    /* The check of the chain stays last. */
+    /* Insert the check before the last entry, because the check of the audit chain must stay last. */
     json_array_insert_new(
         checks, json_array_size(checks) - 1,
         json_pack("{s:s, s:s, s:o}", "what", what, "status", status, "detail", audit_cut_text(detail)));
@@ -323,7 +324,8 @@ void task_timeline_extend(const struct task_timeline *timeline, const struct evi
         json_t *of_grant = evidence_document(timeline->grants[i], proof, audit_number(document, "generated_ms"));
         join_grant(&joining, of_grant);
         join_checks(&joining, of_grant);
-        /* The first grant may have ended long before the task. */
+        /* Show the enforcement of the task's own barrier, because the first grant may have ended long before the
+         * task. */
         if (audit_number(of_grant, "enforcement.id") != 0 &&
             audit_number(of_grant, "enforcement.id") == audit_number(timeline->task, "barrier_id"))
             json_object_set(document, "enforcement", audit_member(of_grant, "enforcement"));
@@ -332,7 +334,8 @@ void task_timeline_extend(const struct task_timeline *timeline, const struct evi
     check_task(&joining, timeline);
 
     json_t *task = json_deep_copy(timeline->task);
-    json_object_del(task, "refusals"); /* The record has only the most recent refusals. */
+    /* The task's record has only the most recent refusals, so the complete list in `refused` replaces them. */
+    json_object_del(task, "refusals");
     json_object_set_new(task, "grants", joining.grants);
     json_object_set(task, "refused", timeline->refused);
     json_object_set_new(document, "task", task);

@@ -16,8 +16,8 @@ struct undo {
     const json_t *actors;
     int64_t from_ms, to_ms;
     json_t
-        /* By kind and name. "before" is the last event by another principal, and "theirs" is the actors' last event
-         * since then. */
+        /* The objects by kind and name. "before" is the last event by a principal that is not under investigation, and
+         * "theirs" is the last event by an investigated principal since then. */
         *objects;
     json_t *grants; /* The steps that revoke grants. */
 };
@@ -25,7 +25,7 @@ struct undo {
 struct kind {
     const char *label;
     const char *member;    /* The member of the event that contains the object. */
-    const char *name;      /* The object's member with its name; NULL if there is only one object. */
+    const char *name;      /* The object's member that holds its name; NULL if this kind has only one object. */
     const char *end;       /* The type of the event that removes the object. */
     const char *fields[8]; /* The members that are compared; if empty, all members. */
     void (*describe)(FILE *out, const json_t *object);
@@ -101,14 +101,14 @@ static void restore_roles(FILE *out, const json_t *before, const json_t *now)
     put_list(out, " --scope ", audit_member(before, "scope"));
     if (audit_member(before, "expires_ms") != NULL) {
         put_flag(out, "owner", audit_text(before, "owner"));
-        /* Otherwise the expiry is in the past, and cannot be set again. */
+        /* If `kept_until_ms` is set, the expiry is in the past and cannot be set again. */
         if (audit_member(before, "kept_until_ms") == NULL)
             put_flag(out, "expires", value_format_moment(audit_number(before, "expires_ms"), true, until));
     }
     fputs(before != NULL ? " --yes" : " --remove", out);
 }
 
-/* Copies the role expiry of `event` into the binding of the event `to`, unless `event` removes that expiry. */
+/* Copies the role expiry of `event` into the role assignment in the event `to`, unless `event` removes that expiry. */
 static void copy_role_expiry(json_t *to, const json_t *event)
 {
     static const char *const members[] = {"owner", "expires_ms", "kept_until_ms"};
@@ -118,8 +118,8 @@ static void copy_role_expiry(json_t *to, const json_t *event)
             json_object_set(audit_member(to, "roles"), members[i], audit_member(expiry, members[i]));
 }
 
-/* Returns whether `event` merely gives the binding of `last` its first expiry or retains it. Neither is a user's
- * decision. */
+/* Returns whether `event` merely gives the role assignment in `last` its first expiry, or retains that assignment.
+ * Neither is a user's decision. */
 static bool is_expiry_maintenance(const json_t *last, const json_t *event)
 {
     return audit_member(event, "role_expiry") != NULL &&
@@ -220,8 +220,8 @@ static bool has_domain(const char *domains, const char *domain)
     return strstr(list, word) != NULL;
 }
 
-/* Writes a command for each domain that is not in `others`. `n` is the number of commands so far; returns the new
- * number. */
+/* Writes a command for each domain that is not in `others`. `n` is the number of commands written so far, and the
+ * function returns the new total. */
 static int put_domains(FILE *out, int n, const char *what, const char *domains, const char *others)
 {
     char *copy = mem_strdup(domains), *rest = NULL;
@@ -356,7 +356,7 @@ void undo_add(struct undo *undo, const json_t *event)
     bool theirs = is_theirs(undo, actor_of(event), audit_number(event, "time_ms"));
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         const json_t *object = audit_member(event, kinds[i].member);
-        /* Skip an expected key, which is not bound to an account yet and expires by itself. */
+        /* Skip the announcement of a login's key, which is not bound to an account yet and expires by itself. */
         /* Skip the lock of a terminated login, whose owner logs in again with a new key. */
         /* Skip the lock of a leaver, which only the cluster sets and lifts. */
         if (object == NULL || strcmp(audit_text(event, "lock.kind"), "LOCK_LOGIN") == 0 ||
@@ -417,7 +417,8 @@ static void describe_object(FILE *out, const struct kind *kind, const json_t *ob
         kind->describe(out, object);
 }
 
-/* Returns the step that restores an object, or NULL if the actors have not changed it or have restored it. */
+/* Returns the step that restores an object, or NULL if the investigated principals have not changed it or have restored
+ * it. */
 static json_t *step_of(const char *key, const struct kind *kind, const json_t *known)
 {
     const json_t *theirs = json_object_get(known, "theirs");

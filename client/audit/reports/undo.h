@@ -21,7 +21,8 @@ void undo_free(struct undo *undo);
 /* Adds the next event in revision order. Start at the first record, because the earlier state is otherwise unknown. */
 void undo_add(struct undo *undo, const json_t *event);
 
-/* Adds an active grant (lapse.v1.Grant). It gets a revocation step if one of the actors requested or approved it. */
+/* Adds an active grant (lapse.v1.Grant). It gets a revocation step if one of the principals in `actors` requested or
+ * approved it. */
 void undo_add_live(struct undo *undo, const json_t *grant);
 
 /* Returns a new array of {"revision", "time_ms", "actor", "what", "command"}, newest change first. "command" is one

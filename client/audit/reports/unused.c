@@ -15,17 +15,18 @@ enum verdict { NEVER_USED, NEVER_REQUESTED, NO_USE_ON_RECORD, USED };
 /* The data that is kept for one grant. There may be a million grants. */
 struct known_grant {
     char id[GRANT_ID_TEXT_SIZE];
-    char *subject, *resource, *eligibility; /* NULL while only a use or a child of the grant is known. */
+    /* These strings are NULL while only a use or a child of the grant is known. */
+    char *subject, *resource, *eligibility;
     uint64_t revision;
     int64_t requested_ms, activated_ms, deadline_ms, ended_ms;
-    bool is_used; /* It was used or delegated. In the latter case, the child is checked instead. */
+    bool is_used; /* The grant was used or delegated. For a delegated grant, the child grant is checked instead. */
     bool may_be_passed_on;
 };
 
 struct known_eligibility {
     struct lapse_eligibility it;
     bool has_ended;
-    /* The counts of its known grants, as of the last analysis. */
+    /* Counts of the eligibility's known requests and grants, as of the last analysis. */
     uint64_t requests, grants, verdicts[USED + 1];
 };
 
@@ -36,7 +37,7 @@ struct unused {
     struct known_eligibility *eligibilities;
     size_t n_eligibilities, eligibilities_capacity;
     json_t *by_id, *by_name; /* Indexes into `grants` and `eligibilities`. */
-    bool is_listed;          /* The eligibilities come from the cluster's list. */
+    bool is_listed;          /* The eligibilities were read from the cluster's current list, not from audit events. */
     int64_t basis_since_ms;  /* All requests since this time are known, and name their eligibility. */
 };
 
@@ -192,7 +193,7 @@ bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char de
 
 struct finding {
     enum verdict verdict;
-    bool is_active; /* At least one of its grants is active. */
+    bool is_active; /* At least one of the finding's grants is active. */
     json_t *json;
     size_t order;
 };
@@ -343,7 +344,8 @@ static uint32_t slices_of(const char *const *strings, size_t n, struct slice sli
     return i;
 }
 
-/* Returns whether the campaign awaits this eligibility. It matches the store's decision when the campaign is due. */
+/* Returns whether this eligibility still needs certification in the campaign. The store applies the same test when the
+ * campaign is due. */
 static bool waits_for(const struct lapse_campaign *source, const struct lapse_eligibility *item)
 {
     struct campaign campaign = {0};
@@ -402,7 +404,8 @@ json_t *unused_findings(struct unused *unused, int64_t from_ms, int64_t to_ms)
 
 json_t *unused_campaign_items(struct unused *unused, const struct lapse_campaign *campaign)
 {
-    return collect_findings(unused, 0, 0, campaign); /* An empty period selects no grants. */
+    /* Pass an empty period, so that the findings include eligibilities but no grants. */
+    return collect_findings(unused, 0, 0, campaign);
 }
 
 void unused_layout(struct layout *layout, const char *title, const json_t *findings, size_t total)

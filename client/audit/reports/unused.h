@@ -27,7 +27,7 @@ struct unused;
 struct unused *unused_new(void);
 /* Accepts NULL. */
 void unused_free(struct unused *unused);
-/* Returns the record of gaps, which is borrowed. */
+/* Returns the periods in which uses may have gone unrecorded (use_gaps.h). The result is borrowed. */
 struct use_gaps *unused_gaps(struct unused *unused);
 
 /* Adds an event of any type. The events of one grant, point or eligibility must arrive in revision order. */
@@ -35,9 +35,9 @@ void unused_add_event(struct unused *unused, const struct lapse_event *event);
 /* Like unused_add_event, for a record. A malformed record is ignored. */
 void unused_add_record(void *unused, const struct lapse_audit_record *record);
 void unused_add_grant(void *unused, const struct lapse_grant *grant);
-/* A grant that was delegated counts as used, however long ago that was. This function returns the activation time of
- * the oldest grant that has no use so far and may be a parent, or INT64_MAX if there is none. Pass the records since
- * then that were not added yet to unused_add_older_record, which only marks their grant's parent as used. */
+/* Returns the activation time of the oldest grant that has no use so far and may have been delegated, or INT64_MAX if
+ * there is none. A delegated grant counts as used, however long ago it was delegated. Pass the records since the
+ * returned time that were not added yet to unused_add_older_record, which only marks their grant's parent as used. */
 int64_t unused_parents_since_ms(const struct unused *unused);
 void unused_add_older_record(void *unused, const struct lapse_audit_record *record);
 /* Adds an eligibility from the cluster's list, which includes its request count. Eligibility events are ignored
@@ -54,7 +54,8 @@ json_t *unused_campaign_items(struct unused *unused, const struct lapse_campaign
 /* Returns whether a grant without recorded use is proven to be unused, and writes an explanation to `detail`. */
 bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char detail[UNUSED_DETAIL_SIZE]);
 
-/* Adds a section with a table of findings. `total` is their number if `findings` has only the first ones. */
+/* Adds a section with a table of findings. `total` is the number of all findings, because `findings` may be
+ * truncated. */
 void unused_layout(struct layout *layout, const char *title, const json_t *findings, size_t total);
 
 #endif

@@ -11,13 +11,14 @@
 #include "proto/grant/grant.h"
 #include "proto/policy/admin_roles.h"
 
-/* A point without a report for this long has also missed its periodic empty report. */
+/* A point counts as silent if its last usage report is older than this. It has then also missed its periodic empty
+ * report. */
 #define SILENT_MS (3LL * LIMIT_USE_QUIET_MS)
 
 struct point_usage {
     char *id, *scope; /* `scope` has space-separated patterns. */
     int64_t registered_ms, lost_ms, through_ms;
-    int64_t ended_ms; /* 0 while it is registered. */
+    int64_t ended_ms; /* When the point's registration ended; 0 while it is registered. */
     uint32_t lease_ms;
     bool is_complete;
 };
@@ -87,7 +88,7 @@ static void put_point(struct use_gaps *gaps, const struct lapse_point *point, in
 
 void use_gaps_add_point(struct use_gaps *gaps, const struct lapse_point *point)
 {
-    /* The entry of an absent point has no use reports. Its event POINT_ENDED has them. */
+    /* Skip an absent point: its list entry lacks the times of its usage reports, which its POINT_ENDED event has. */
     if (point->absent_since_ms == 0)
         put_point(gaps, point, 0);
 }
@@ -148,8 +149,8 @@ static void select_points(struct use_gaps *gaps, const char *resource)
     }
 }
 
-/* Returns why this point's record from `from_ms` to `to_ms` is incomplete, or NULL. Pending reports do not count as a
- * gap. */
+/* Returns why this point's usage record from `from_ms` to `to_ms` is incomplete, or NULL. Pending reports do not count
+ * as a gap. */
 static const char *describe_gap(const struct point_usage *point_usage, int64_t from_ms, int64_t to_ms)
 {
     if (point_usage->registered_ms > to_ms || (point_usage->ended_ms != 0 && point_usage->ended_ms < from_ms))
@@ -185,7 +186,7 @@ int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span,
             snprintf(why, USE_WHY_SIZE, "%s %s", gaps->near[i]->id, lack);
             return 0;
         }
-    /* Nodes report the checks that they serve within the shortest reporting interval. */
+    /* Nodes also record uses for the checks that they serve, and report them within LIMIT_USE_PAUSE_MS_MIN. */
     int64_t until_ms = gaps->until_ms - LIMIT_USE_PAUSE_MS_MIN;
     const bool waits_for_point = gaps->slowest != NULL && gaps->slowest->through_ms < until_ms;
     until_ms = waits_for_point ? gaps->slowest->through_ms : until_ms;

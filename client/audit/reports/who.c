@@ -20,7 +20,7 @@ struct who {
     json_t
         /* The barriers of the revocations by ID: the known part of a lapse.v1.Barrier, with "receipts" by instance. */
         *barriers;
-    json_t *uses; /* Sums (use_sum.h) by grant, with the "revision" of the last record. */
+    json_t *uses; /* The summed uses of each grant (use_sum.h), with the "revision" of the last record. */
 };
 
 struct who *who_new(const char *resource, int64_t from_ms, int64_t to_ms)
@@ -57,8 +57,9 @@ static int64_t end_of(const json_t *grant)
     return ended_ms != 0 ? ended_ms : audit_number(grant, "deadline_ms");
 }
 
-/* Writes the id of the barrier of the grant's end, or "". A descendant that a later command revoked has no barrier in
- * its record. It gets the record's revision, so that it is not shown as needing no confirmation. */
+/* Writes the ID of the barrier of the grant's final event, or "". A descendant grant that a later command revoked has
+ * no barrier in its record. The record's revision is written instead, so that the grant is not shown as needing no
+ * confirmation. */
 static void barrier_key(const json_t *event, char key[32])
 {
     int64_t id = audit_number(event, "barrier_id");

@@ -28,7 +28,7 @@ void who_add(void *who, const struct lapse_audit_record *record, const json_t *e
 void who_mark_live_complete(struct who *who);
 /* Returns a new array with the IDs of the grants found so far. */
 json_t *who_grants(const struct who *who);
-/* Returns the revision at which the first of those grants was activated, or 0 if there is none. */
+/* Returns the revision at which the earliest grant found so far was activated, or 0 if there is none. */
 uint64_t who_first(const struct who *who);
 
 /* Returns the document as a new object. Its member "missing" describes access that the records cannot show. */

@@ -136,7 +136,7 @@ static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
         free_if_closed(connection);
     } else if (connection->state == RELAY_BEHIND) {
         (void)uv_timer_start(&connection->shared->again, on_retry, RETRY_INTERVAL_MS,
-                             0); /* This call fails while the relay is stopping. */
+                             0); /* Fails if the relay is stopping. */
     } else if (connection->proxy_responded || why->code == LAPSE_OK) {
         stream_close(connection->client, NULL);
     } else if (!connection->is_cancel && ++connection->tried < connection->shared->options->n_proxies) {

@@ -102,7 +102,8 @@ function Workload({ grant }) {
   const isPending = grant.state === 'PENDING';
   const { run, busy, error } = useAction(async () => {
     await change(isPending ? 'Grants/Cancel' : 'Grants/Revoke', { grant_id: grant.id, reason: REASON });
-    if (!isPending) go('revoke', grant.id); // That page shows which enforcement points have confirmed.
+    // Open the Revoke page, which shows the enforcement points that have confirmed.
+    if (!isPending) go('revoke', grant.id);
   });
   return html`
     <li class="card">

@@ -9,7 +9,8 @@ import { updateClusterTime, pause } from './time.js';
 
 const READ_MS = 60_000, CHANGE_MS = 15_000, PAUSE_MS = 250; // Timeouts of a read and of a write, and the pause between attempts.
 const ATTEMPT_MS = 2000, PULSE_MS = 3000, CONSOLE_MS = 500; // Timeouts of an attempt and of a quorum check, and the extra time for the console to report a failure.
-const OUTAGE_READS = 4; // Maximum attempts of a read during an outage. Some reads require a quorum.
+// Maximum attempts of a read during an outage. The limit exists because some reads require a quorum.
+const OUTAGE_READS = 4;
 const RECOVERY_MS = 1000; // How long a write waits for an outage to end.
 const WITHOUT_OUTCOME = new Set(['unavailable', 'unknown', 'deadline_exceeded']);
 const COUNTS = new Set(['revision', 'epoch', 'version', 'policy_version', 'id', 'barrier', 'barrier_id', 'grants', 'uses']);

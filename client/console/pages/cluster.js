@@ -49,7 +49,7 @@ function useEvery(ms, poll) {
 function useEachNode() {
   const [each, setEach] = useState({});
   useEvery(STATUS_EACH_MS, async signal => {
-    if (outage.get()) return; // outage.js is already polling the nodes.
+    if (outage.get()) return; // During an outage, outage.js is already polling the nodes.
     const responses = await Promise.all(endpoints().map(endpoint => callNode(endpoint, 'Cluster/Status', { signal }).catch(() => null)));
     if (!signal.aborted) setEach(Object.fromEntries(responses.filter(Boolean).map(response => [response.node_id, response])));
   });

@@ -21,8 +21,9 @@ function debounced(action) {
 class LiveGrants {
   constructor(filter, wanted, show) {
     Object.assign(this, { filter, wanted, show });
-    this.grants = new Map(); // by id
-    this.loading = 0; // Loads in progress. Ended grants are kept meanwhile, so that an older response cannot restore them.
+    this.grants = new Map(); // The grants by ID.
+    // Number of loads in progress. Ended grants are kept during a load, so that an older response cannot restore them.
+    this.loading = 0;
     this.isComplete = false;
     this.publish = debounced(() => this.show({ grants: this.inOrder(), isComplete: this.isComplete }));
     this.stopListening = listen(update => this.handleUpdate(update));
@@ -57,7 +58,7 @@ class LiveGrants {
 
   async readAll() {
     const listed = new Set();
-    let upTo; // The list's revision. An older grant that is not listed has ended.
+    let upTo; // The revision of the list response. A grant with an older revision that is not in the list has ended.
     for await (const page of pages('Grants/List', { filter: this.filter })) {
       upTo ??= page.revision;
       for (const grant of page.grants ?? []) {

@@ -9,7 +9,7 @@ import { count, person, shown } from './text.js';
 import { moment } from './time.js';
 import { Button, Empty, Failure, Field, Loading, notify, useAction, useFirst } from './ui.js';
 
-// A hold grows and shrinks without an event.
+// The set of users that a pending mass revocation affects can change without an event, so the list is also polled.
 const CHANGES = { after: ['EVENT_HOLD_OPENED', 'EVENT_HOLD_ENDED'], eachMs: 5000 };
 
 /** Returns the number of holds for the side bar. It is 0 unless the user is an operator. */

@@ -48,7 +48,8 @@ function updateOf({ id, message, connected: isConnected }) {
 async function readOnce() {
   if (lastId === undefined) {
     lastId = await startPosition;
-    channel.postMessage({ resync: true }); // Other tabs may have loaded their data before this position.
+    // Make the other tabs reload, because they may have loaded their data before the stream's start position.
+    channel.postMessage({ resync: true });
   }
   for await (const received of stream('Grants/Watch', {}, { lastId: hasMissed ? null : lastId })) {
     if (received.message?.resync) {

@@ -44,7 +44,8 @@ async function checkQuorum(usualMs) {
     if (hasResponded) break;
     const before = outage.get();
     outage.set({ ...found, sinceMs: before?.sinceMs ?? now() });
-    if (before && !before.endpoint && found.endpoint) reloadAll(); // A node can serve reads again.
+    // Reload the data, because a node can serve reads again.
+    if (before && !before.endpoint && found.endpoint) reloadAll();
     if (hasResponded === false) return false;
     await Promise.race([pending, pause(EACH_MS)]);
   }
@@ -59,11 +60,13 @@ export async function begin() {
     if (document.hidden || state.get() !== IN || !info.get() || isRefused) continue;
     const began = performance.now();
     if (!await checkQuorum(usualMs)) continue;
-    const tookMs = performance.now() - began; // The response that ends an outage is not typical.
+    // The response that ends an outage is unusually slow, so it does not count towards the usual response time.
+    const tookMs = performance.now() - began;
     usualMs = Math.min(Math.max(outage.get() ? Math.min(tookMs, LATE_MS) : tookMs, usualMs * 0.7), USUAL_MS_MAX);
     if (!outage.get()) continue;
     outage.set(null);
-    reloadAll(); // Data that was read during the outage came from a single node.
+    // Reload everything, because data that was read during the outage came from a single node and may be stale.
+    reloadAll();
   }
 }
 

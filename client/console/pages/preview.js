@@ -45,7 +45,8 @@ export function useTarget(kind, typed) {
   const name = typed.trim(), paused = usePaused(name);
   const found = useQuery(paused && 'Cluster/Find', { kind, name: paused }).response;
   const [meant, setMeant] = useState(null);
-  const confirm = async () => { // The form may have been submitted before the lookup.
+  // Look the name up again, because the form may have been submitted before the lookup completed.
+  const confirm = async () => {
     const { known } = await call('Cluster/Find', { kind, name });
     if (!known && meant !== name) throw new CallError('not_found', `nothing was changed: "${name}" was not found. If the name is correct, confirm it above`);
   };

@@ -42,7 +42,8 @@ export function Queue() {
   const me = useValue(info), { waiting, reviews, error } = useWaiting();
   const policies = useQuery('Policies/List', {}, POLICIES).response?.policies;
   const entries = useMemo(() => waiting && reviews && entriesOf(waiting, reviews, policies, me), [waiting, reviews, policies, me]);
-  const [view, setView] = useState({ text: '', filter: 'all' }); // Each new view sorts the list again.
+  // Changing the search or the filter sorts the list again.
+  const [view, setView] = useState({ text: '', filter: 'all' });
   const found = useMemo(() => {
     const matches = matcher(view.text);
     return entries?.filter(entry => FILTERS[view.filter][1](entry) && matches(entry.request));
@@ -105,12 +106,13 @@ function List({ entries, slots, policies, view, onView }) {
     find('[aria-current]')?.scrollIntoView({ block: 'nearest' });
     find(cursor.key ? `[data-key="${cursor.key}"]` : '[aria-current] .line')?.focus({ preventScroll: !cursor.key });
   }, [cursor]);
-  useLayoutEffect(() => { // The request's buttons are now disabled and would lose the focus.
+  useLayoutEffect(() => { // Move the focus, because the request's buttons are now disabled and would lose it.
     if (current?.isGone && find('.request').contains(document.activeElement)) moveTo(at, false);
   }, [current?.isGone]);
 
   const left = slots.filter(slot => !slot.isGone).length;
-  const sorted = useMemo(() => slots.length, [view]), late = slots.slice(sorted).filter(slot => !slot.isGone).length; // Late arrivals are at the end.
+  // Requests that arrive after the list was sorted are appended at the end.
+  const sorted = useMemo(() => slots.length, [view]), late = slots.slice(sorted).filter(slot => !slot.isGone).length;
   const filters = Object.entries(FILTERS).map(([name, [text, test]]) => [name, `${text} ${entries.filter(test).length.toLocaleString('en')}`]);
   const acts = useRef();
   acts.current = { open: id => moveTo(slots.findIndex(slot => slot.id === id), true), pick };

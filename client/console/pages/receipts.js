@@ -12,8 +12,8 @@ import { pause } from './time.js';
 import { Badge, Failure, Icon, Loading } from './ui.js';
 
 const AGAIN_MS = 120;
-const EXPOSED_AGAIN_MS = 1000; // polling interval while a complete barrier has not succeeded
-const FEW = 12; // Up to this many points are sorted by name, so that they keep their positions.
+const EXPOSED_AGAIN_MS = 1000; // Polling interval for a barrier that is complete but has not succeeded.
+const FEW = 12; // If there are at most this many points, they are sorted by name, so that they keep their positions.
 
 /** [label, label in the summary, counter in the barrier]. Only the first level confirms that the point has terminated its sessions. */
 const LEVELS = {

@@ -56,7 +56,8 @@ function Form({ rules, query }) {
   const set = name => value => setRequest(before => ({ ...before, [name]: value }));
   const forecast = predictRule(rules, request);
   const what = JSON.stringify([request.resource, request.actions]);
-  const [missing, setMissing] = useState({}); // {what, message, isMeant}
+  // The warning that no enforcement point serves the request, as {what, message, isMeant}.
+  const [missing, setMissing] = useState({});
   const isMissing = missing.what === what;
   const { run, busy, error } = useAction(async () => {
     const message = !(isMissing && missing.isMeant) && await findMissing(request);
@@ -89,7 +90,8 @@ function Form({ rules, query }) {
 
 function What({ rules, request, set }) {
   const allowing = rules.filter(rule => !rule.deny && Boolean(rule.break_glass) === request.emergency);
-  const offers = useQuery('Grants/ListOffers', { page_size: undefined }, { list: 'offers' }).response?.offers ?? []; // What enforcement points serve. The page size is fixed.
+  // The resources and actions that enforcement points serve. The page size is fixed.
+  const offers = useQuery('Grants/ListOffers', { page_size: undefined }, { list: 'offers' }).response?.offers ?? [];
   const suggestions = [...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])])].filter(suggestion => suggestion !== '*').sort();
   const served = offers.filter(offer => offer.resource === request.resource.trim()).map(offer => offer.action);
   const about = predictRule(rules, { ...request, actions: [] }).rule;

@@ -92,7 +92,8 @@ async function exchange(proof) {
     token = (await response.json()).token ?? token;
     tabs.postMessage({ isOther: true });
   } else if (!proof.login) {
-    refused(await errorOf(response)); // A local code's failure is ignored, because a reopened page has a used code.
+    // A local console ignores a rejected login code, because a reopened page has a code that was already used.
+    refused(await errorOf(response));
   }
 }
 

@@ -16,7 +16,7 @@ import { Badge, Button, Countdown, Facts, Failure, Field, Loading, PageHead, Res
 import { unusualOf } from './unusual.js';
 
 const HISTORY = 5;
-const TURN = 5; // Number of requests of one user that are listed before other users get a turn.
+const TURN = 5; // Number of one user's requests that are listed before the requests of the next user.
 /** The labels of a request's outcome, as shown to approvers. */
 const OUTCOMES = { ...STATES, PENDING: 'Needs more approvals', APPROVED: 'Approved', ACTIVE: 'Approved' };
 
@@ -101,7 +101,8 @@ export function ruleDescription(policies, { policy, policy_version, rule }) {
 }
 
 function useRule(grant) {
-  const { response } = useQuery(grant.policy && 'Policies/List', { prefix: grant.policy, page_size: 1 }); // The exact name sorts before all longer names.
+  // Names are sorted, so an exact match precedes the longer names with this prefix.
+  const { response } = useQuery(grant.policy && 'Policies/List', { prefix: grant.policy, page_size: 1 });
   return ruleDescription(response?.policies, grant);
 }
 

@@ -354,8 +354,7 @@ static void handle_membership(struct lapse_guard *guard, struct lapse_bytes byte
 
 static void handle_message(struct lapse_guard *guard, const struct guard_message *message)
 {
-    /* Ignore the membership message here, because the node sends it right after the registration and before any
-     * resync. */
+    /* A membership message does not count for `settled`, because the node sends it before any initial resync. */
     if (message->membership.len == 0)
         guard->stream.settled = guard->stream.admitted;
     if (message->has_ended)
