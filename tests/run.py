@@ -30,11 +30,11 @@ import time
 
 GUARANTEES = pathlib.Path(__file__).resolve().parents[1] / "docs/guarantees.md"
 RETRYABLE_SUITES = {"e2e", "fault", "house", "peers"}
-# Matches the output of an oracle, a failed CHECK (base/check.h), a sanitizer, or tests/e2e/harness.py when a process died of a signal
-# other than SIGKILL and SIGTERM.
+# Matches the output of a failed check of a guarantee, a failed CHECK (base/check.h), a sanitizer, or tests/e2e/harness.py when a process died of a
+# signal other than SIGKILL and SIGTERM.
 FINAL = re.compile(r"\bG\d+( broken)?: |can't happen: |Sanitizer|runtime error: |exited -(?!9\b|15\b)")
 PASSED, SKIPPED = {"OK", "EXPECTEDFAIL"}, {"SKIP"}
-# Python's unittest exits with 0 in both cases.
+# Matches unittest's summary if it skipped cases or ran none. It exits with 0 in both situations.
 SKIPPED_CASES = re.compile(r"^OK \(.*skipped=|^Ran 0 tests ", flags=re.M)
 
 Pause = collections.namedtuple("Pause", "begin length processor")
@@ -59,7 +59,7 @@ class Test:
         return "; ".join(dict.fromkeys(map("".join, reasons))) or self.output.strip().rpartition("\n")[2]
 
     def is_final(self):
-        """Returns whether the failure must not be retried, because a pause cannot explain it."""
+        """Returns whether the failure must not be retried, because a pause of the machine cannot explain it."""
         failed = re.findall(r"^(?:FAIL|ERROR): (\w+)", self.output, flags=re.M)
         page = GUARANTEES.read_text(encoding="utf-8")
         return (self.suites.isdisjoint(RETRYABLE_SUITES) or FINAL.search(self.output) is not None

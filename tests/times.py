@@ -1,11 +1,11 @@
 #!/usr/bin/python3
 """Usage: tests/times.py [BUILD_DIR...]
 
-Prints where the time of scripts/test went, as a table in Markdown: for each build directory (without arguments: build*/) its build, and its
-tests by kind, with the five that took longest. It reads what a run leaves there: .ninja_log and meson-logs/*.json.
+Prints a Markdown table of how long the parts of scripts/test took. For each build directory (default: build*/), it lists the build and each
+kind of test, with the five slowest tests. It reads .ninja_log and meson-logs/*.json.
 
-The figures are a whole run's only if it began without these directories: what was built or tested there by hand counts, too. Kinds of
-tests run side by side, and so do builds: rows add up to more than the last one, "all".
+The figures describe one complete run only if the run started without build directories, because earlier builds and tests are also counted.
+Builds and kinds of tests run in parallel, so the rows add up to more than the last row, "all".
 """
 
 import collections
@@ -19,7 +19,7 @@ SLOWEST = 5
 
 
 def duration(spans):
-    """How long at least one of them lasted."""
+    """Returns the total time during which at least one of the spans was running, formatted in minutes and seconds."""
     total, until = 0, 0
     for begin, took, _ in sorted(spans):
         total += max(0, begin + took - max(begin, until))
@@ -29,7 +29,8 @@ def duration(spans):
 
 
 def build_steps(directory):
-    """Begin, seconds and output of each. One with several outputs has several lines; the third field is the moment at which it began."""
+    """Returns (start time, seconds, output) for each build step. A step with several outputs has several lines in .ninja_log, which share the
+    start time in their third field."""
     steps = {}
     for line in (directory / ".ninja_log").read_text(encoding="utf-8").splitlines()[1:]:
         begin_ms, end_ms, began_ns, output, command = line.split("\t")
@@ -38,7 +39,7 @@ def build_steps(directory):
 
 
 def tests_by_kind(directory):
-    """The same of each test."""
+    """Returns (kind, tests) pairs, with (start time, seconds, name) for each test."""
     kinds = collections.defaultdict(list)
     for log in sorted(directory.glob("meson-logs/*.json")):
         for line in log.read_text(encoding="utf-8").splitlines():
@@ -53,7 +54,7 @@ def tests_by_kind(directory):
 
 
 def rows(directory):
-    """Each with its spans: part, spans, what takes it."""
+    """Yields (title, spans, details) for each row of the table."""
     steps = build_steps(directory)
     in_tests = sum(took for _, took, output in steps if output.startswith("tests/"))
     yield f"`{directory.name}/`: build", steps, f"{len(steps)} steps; tests {100 * in_tests / max(1, sum(took for _, took, _ in steps)):.0f} %"

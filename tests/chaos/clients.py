@@ -29,12 +29,12 @@ class Access:
 
     def __init__(self, deployment, point, user):
         self.deployment, self.point, self.user = deployment, point, user
-        self.resources = contextlib.ExitStack()  # Client connections and accounts to release at the end.
+        self.resources = contextlib.ExitStack()  # Client connections and accounts that are released when the user's visit (see workload.py) finishes.
         self.grant = self.token = None
         self.expired_by = None  # For a short grant: a time at which its deadline has certainly passed.
         self.is_revoked = False
         self.was_attempted = False
-        self.first_process = None  # The process of the enforcement point at the first attempt.
+        self.first_process = None  # The enforcement point's process at the time of the first attempt to open a session.
         self.admitted_by = None  # The process of the enforcement point that admitted the session.
 
     def __repr__(self):
@@ -51,7 +51,7 @@ class Access:
 class WebAccess(Access):
     """A WebSocket through nginx. It is open while newly sent bytes are echoed."""
 
-    is_audited = False  # The agent reports requests as uses, not as sessions.
+    is_audited = False  # The audit log has no session records for this access, because the agent reports web requests only as uses of a grant.
 
     def __init__(self, deployment, point, user):
         super().__init__(deployment, point, user)

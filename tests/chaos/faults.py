@@ -26,7 +26,7 @@ def suspended(pids):
 class Faults:
     def __init__(self, deployment, timeline, oracles):
         self.deployment, self.timeline, self.oracles = deployment, timeline, oracles
-        self.cuts = collections.Counter()  # (source, destination): the number of partitions that drop these packets.
+        self.cuts = collections.Counter()  # Maps (source, destination) to the number of active partitions that drop packets in that direction.
         self.cuts_lock = threading.Lock()
 
     @contextlib.contextmanager
@@ -68,7 +68,8 @@ class Faults:
 
     @contextlib.contextmanager
     def partition(self, some, others, direction="both"):
-        """Silently drops the packets between two groups of members. `direction` is "both", or "out" or "in" as seen from `some`."""
+        """Silently drops the packets between two groups of members. `direction` is "out" (packets from `some`), "in" (packets to `some`) or
+        "both"."""
         outgoing = [(a.place, b.place) for a in some for b in others]
         incoming = [(b, a) for a, b in outgoing]
         routes = {"both": outgoing + incoming, "out": outgoing, "in": incoming}[direction]
@@ -90,7 +91,8 @@ class Faults:
 
     @contextlib.contextmanager
     def restart_twice(self, point, uptime_s):
-        """Kills the point, and stops its successor after `uptime_s`, possibly before it has cleaned up."""
+        """Kills the enforcement point and restarts it. Stops the new process after `uptime_s`, possibly before it has cleaned up the killed
+        process's sessions."""
         with self.controlling("restart twice", [point]):
             self.terminate(point, signal.SIGKILL)
             point.start()
@@ -117,7 +119,7 @@ class Faults:
 
     @contextlib.contextmanager
     def change_scope(self):
-        """Restarts the provisioner with a file from which its database has been removed."""
+        """Restarts the provisioner with a configuration file that no longer lists its previous database."""
         point = self.deployment.provisioner
 
         def restart_with(database):
@@ -133,7 +135,7 @@ class Faults:
     # --- Random faults
 
     def draw(self, random):
-        """Returns a fault. The draw depends only on `random`, never on the state of the deployment."""
+        """Returns a random fault. The choice depends only on the generator `random`, never on the state of the deployment."""
         deployment = self.deployment
         nodes = random.sample(deployment.nodes, 3)
         point = random.choice(deployment.points)

@@ -13,10 +13,10 @@ from workload import visit_randomly
 
 DEFAULT_SEED = 1
 DEFAULT_SECONDS = 60
-STORM_S = 20  # The part of a round in which faults are injected.
+STORM_S = 20  # The number of seconds in each round during which faults are injected.
 FAULTS_AT_ONCE = 4
 VISITORS_PER_POINT = 2
-EXTRA_ROUNDS_MAX = 8  # A slow machine gets more rounds, with one fault at a time, to reach the required coverage.
+EXTRA_ROUNDS_MAX = 8  # The maximum number of additional rounds, with one fault at a time, that a slow machine gets to reach the required coverage.
 
 
 def parse_options():
@@ -32,7 +32,7 @@ def parse_options():
 
 
 def play_round(run, seed, faults_at_once):
-    """Each thread has its own generator, so the scheduling of threads does not change what is drawn."""
+    """Runs one round. Each thread has its own random generator, so thread scheduling does not change the random choices."""
     def visit_repeatedly(generator, point):
         while run.is_storm:
             visit_randomly(run, generator, point)
@@ -48,7 +48,7 @@ def play_round(run, seed, faults_at_once):
 
 
 def play_campaign(run, options):
-    """Plays rounds until the time is over or a round has a violation."""
+    """Runs rounds until the campaign's duration has elapsed or a round has a violation."""
     end, number, extra_rounds = run.timeline.now() + options.seconds, 0, 0
     while True:
         number += 1

@@ -1,4 +1,4 @@
-"""The properties that a run checks. A check records a violation and returns."""
+"""Checks of the properties that a chaos run must satisfy. A failed check records a violation and returns without raising an exception."""
 
 import collections
 import dataclasses
@@ -25,9 +25,9 @@ class Oracles:
     def __init__(self, timeline):
         self.timeline = timeline
         self.violations = []
-        self.counts = collections.Counter()  # What the run has exercised.
+        self.counts = collections.Counter()  # Counts each kind of situation that the run has exercised, for the coverage check.
         self.counts_lock = threading.Lock()
-        self.exposures = {}  # By ID, from the events that opened them.
+        self.exposures = {}  # Maps the ID of each exposure to its record in the EXPOSURE_OPENED event.
 
     def report(self, name, detail):
         self.violations.append(Violation(name, detail, self.timeline.add("VIOLATION", name, detail=detail).start))
@@ -39,15 +39,16 @@ class Oracles:
     # --- Checks at the resource
 
     def check_safety(self, command):
-        """G5: after exit code 0, no covered session is open and no new one is admitted."""
-        still_open = [access for access in command.accesses if access.is_open()]  # First, because an attempt can block.
+        """Checks G5: after a command exits with 0, no session that it covers is open and no new session is admitted."""
+        # Look for open sessions first, because an attempt to open a new session can block.
+        still_open = [access for access in command.accesses if access.is_open()]
         for access in command.accesses:
             if access in still_open or access.attempt():
                 what = "is still open" if access in still_open else "was admitted afterwards"
                 self.report(SAFETY, f"{command} exited 0, but a session of {access} {what}")
 
     def check_deadline(self, access):
-        """G3: an attempt that begins after the deadline is refused."""
+        """Checks G3: an access attempt that begins after the grant's deadline is refused."""
         time.sleep(max(0, access.expired_by - self.timeline.now()))
         # PostgreSQL admits a provisioned user without a check, until the role is removed. `wait_closed` covers that removal.
         if access.point.kind != "provisioner" and access.attempt():
@@ -71,7 +72,7 @@ class Oracles:
     # --- Checks of the history
 
     def check_watch(self, what, revision, expected_revision):
-        """G7: without a resync, revisions are consecutive."""
+        """Checks G7: a watch delivers consecutive revisions, unless it receives a resync message."""
         if revision != expected_revision:
             self.report(WATCH, f"the watch delivered {what} with revision {revision} instead of {expected_revision}")
 
@@ -93,7 +94,8 @@ class Oracles:
                 self.report(DURABILITY, f"the acknowledged write {write} is not in the audit log")
 
     def check_precision(self, commands, events):
-        """Each unsuccessful command had a matching exposure, and each of those exposures is widened or names access that the command covers."""
+        """Checks that an exposure explains each unsuccessful command. Each of those exposures must name access that the command covers, or be
+        widened (cover a whole scope instead of listed grants)."""
         self.exposures.update((event["exposure"]["id"], event["exposure"]) for event in events if event["type"] == "EVENT_EXPOSURE_OPENED")
         summaries = {int(event["barrier"]["id"]): event.get("exposures", []) for event in events if event["type"] == "EVENT_BARRIER_COMPLETED"}
         for command in commands:
@@ -130,7 +132,8 @@ class Oracles:
 
 
 def names_covered_access(exposure, command):
-    """An absent point may have admitted any grant in its scope. A session can exist only if the user tried to connect."""
+    """Returns whether the exposure names access that the command covers. An absent enforcement point may have admitted any grant in its scope, but
+    a session can exist only if the user tried to connect."""
     session = exposure.get("session", {})
     grants = {grant["grant_id"] for grant in exposure.get("grants", [])}
     for access in command.accesses:
@@ -146,7 +149,7 @@ def must_be_audited(access):
 
 
 def find_audit_gaps(accesses, events):
-    """Returns a pair of the access and "start" or "end" for each access with a session that lacks that record in the audit log."""
+    """Returns (access, "start" or "end") for each access whose session has no start record or no end record in the audit log."""
     session_ids = collections.defaultdict(set)
     for event in events:
         if "session" in event:
@@ -154,7 +157,7 @@ def find_audit_gaps(accesses, events):
     gaps = []
     for access in filter(must_be_audited, accesses):
         started, ended = session_ids["EVENT_SESSION_STARTED", access.grant], session_ids["EVENT_SESSION_ENDED", access.grant]
-        # An attempt at an earlier process may have started a session whose end that process could not report.
+        # If the enforcement point was restarted between attempts, its earlier process may have started a session without reporting the end.
         has_ended = started <= ended if access.first_process is access.admitted_by else started & ended
         if not started or not has_ended:
             gaps.append((access, "end" if started else "start"))

@@ -32,7 +32,7 @@ class Run:
         self.deployment = Deployment()
         self.faults = Faults(self.deployment, self.timeline, self.oracles)
         self.watcher = Watcher(self.deployment.cluster, self.oracles)
-        self.is_storm = False  # Random faults are being injected.
+        self.is_storm = False  # True while random faults are being injected.
         self.audited_revision = 0  # The audit log has been checked up to this revision.
         self.begin_round()
         self.spawn(self.watcher.run)
@@ -45,7 +45,7 @@ class Run:
     # --- Threads
 
     def spawn(self, function, *args):
-        """Starts a thread. Every wait is bounded and every fault is repaired, so an exception means that the system did not recover."""
+        """Starts a thread. An exception in it means that the system did not recover, because every fault is repaired and every wait has a timeout."""
         def guarded():
             try:
                 function(*args)
@@ -76,7 +76,7 @@ class Run:
     # --- The end of a round
 
     def conclude_round(self):
-        """Checks recovery and the history, after all faults have been repaired and all visits have finished."""
+        """Checks recovery and the history, after all faults have been repaired and all simulated users have finished."""
         with self.timeline.span("observed", "recovery"):
             self.join([self.spawn(self.wait_recovered, point) for point in self.deployment.points])
             self.join([self.spawn(self.wait_resolved)])
@@ -126,7 +126,7 @@ class Run:
         return statuses if None not in statuses and len({(status.revision, status.applied_index) for status in statuses}) == 1 else None
 
     def check_history(self):
-        self.wait_audited(self.accesses)  # A point that retries a termination reports it later than the resource shows it.
+        self.wait_audited(self.accesses)  # If an enforcement point retries a termination, the audit record may arrive after the session has closed.
         statuses = eventually("all nodes reach the same revision", self.read_statuses)
         revision = statuses[0].revision
         eventually(f"the watch reaches revision {revision}", lambda: self.watcher.revision >= revision)

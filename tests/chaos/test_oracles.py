@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Plants a violation for each oracle in a real deployment. The oracle must report it."""
+"""Injects a violation for each check of oracles.py into a real deployment, and asserts that the check reports it."""
 
 import dataclasses
 import os
@@ -25,7 +25,7 @@ def setUpModule():
 
 
 def answering(visit, code, message=""):
-    """In the block, the visit's commands do nothing and report this result."""
+    """Within the block, the simulated user's commands do nothing and return this exit code and message."""
     return mock.patch.object(visit, "lapse", return_value=subprocess.CompletedProcess([], code, "", message))
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Fixed schedules of faults that the campaign produces only rarely. Each one runs with the campaign's faults and oracles, and must cause no violation."""
+"""Fixed schedules of faults that the random campaign (main.py) produces only rarely. Each one runs with the campaign's faults and oracles, and
+must cause no violation."""
 
 import sys
 
@@ -50,7 +51,7 @@ def revoke_after_lease_expired(run, visit):
 
 
 def change_scope_with_open_session(run, visit):
-    """A successor with another scope does not resolve the exposure of its predecessor's roles."""
+    """A provisioner that restarts with another scope does not resolve the exposure for the roles that its previous process assigned."""
     provisioner = run.deployment.provisioner
     access = visit.connect(visit.grant(provisioner))
     settled = provisioner.program.log().count("left by earlier processes")

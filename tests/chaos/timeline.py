@@ -12,8 +12,8 @@ class Entry:
     kind: str
     members: tuple  # The nodes and enforcement points that the entry concerns.
     detail: str
-    start: float  # Seconds on the timeline's clock.
-    end: float  # Equal to `start` for an instant; infinite while in progress.
+    start: float  # The start time in seconds, as returned by Timeline.now.
+    end: float  # The end time. It equals `start` for an instantaneous entry, and is infinite while the entry is in progress.
 
     def __str__(self):
         until = "" if self.end == self.start else "..." if self.end == math.inf else f"-{self.end:.3f}"

@@ -1,6 +1,7 @@
-"""Users who obtain access, use it and lose it. Every visit has a new user, so it is always known exactly which sessions a command covers.
+"""Simulates users who obtain access, use it and lose it. One such sequence is called a visit. Every visit has a new user, so it is always known
+exactly which sessions a command covers.
 
-    grant -> connect (or stay idle) -> command or expiry -> after a failure, a second command -> revoke the rest -> wait until closed
+grant -> connect (or stay idle) -> command or expiry -> after a failure, a second command -> revoke the rest -> wait until closed
 """
 
 import dataclasses
@@ -23,7 +24,7 @@ class Command:
     user: str
     accesses: list  # The accesses that the command covers.
     result: str  # "OK" (exit code 0), "FAILED" (5) or "NOT ENDED" (7).
-    barrier: int  # The ID in the error message; None after a success.
+    barrier: int  # The barrier ID from the command's error message, or None if the command succeeded.
 
     def __str__(self):
         return f"{self.kind} of {self.user}"
@@ -40,7 +41,7 @@ class Visit:
         self.subject = f"user:{self.user}"
         self.accesses = []
         self.is_locked = False
-        self.counts_as_coverage = run.is_storm  # The visits that check recovery do not count.
+        self.counts_as_coverage = run.is_storm  # Visits that run after the faults, to check recovery, do not count.
 
     def lapse(self, caller, *args, **options):
         return self.run.deployment.cluster.lapse(caller, *args, **options)
@@ -54,7 +55,7 @@ class Visit:
             entry.detail += f": {access.grant}"
             self.run.acknowledged += [("EVENT_REQUESTED", access.grant), ("EVENT_APPROVED", access.grant)]
             if seconds < LONG_GRANT_S:
-                # The approval fixes the deadline, so the time of its return gives an upper bound.
+                # The approval sets the deadline, so the time at which the approval returned gives an upper bound for the expiry.
                 access.expired_by = self.timeline.now() + seconds * (1 + CLOCK_DRIFT)
             if access.needs_token:
                 # A short grant may already have expired, in which case no token is issued.
@@ -140,12 +141,12 @@ class Visit:
 
 
 def visit_randomly(run, random, first_point):
-    """Plays one visit with a grant at `first_point`, and sometimes another one elsewhere."""
+    """Simulates one user with a grant at `first_point`, and sometimes with a second grant at another enforcement point."""
     visit = Visit(run)
     other_points = [point for point in run.deployment.points if point is not first_point]
     points = [first_point] + random.sample(other_points, random.choice([0, 0, 0, 1]))
     ending = random.choice(["revoke", "revoke", "revoke", "bulk revoke", "lock", "offboard", "expiry"])
-    is_idle = random.random() < 0.2  # Commands for a user who never connects test precision.
+    is_idle = random.random() < 0.2  # A user who never connects tests that commands do not fail because of unrelated exposures.
     hold_s = random.uniform(0, 3)
     second_commands = random.choice([[visit.lock], [visit.offboard], [visit.lock, visit.offboard]])
     if ending == "offboard":  # An offboarded user cannot be locked.

@@ -39,10 +39,11 @@ DOMAIN = "example.org"
 # The LD_PRELOAD value that simulates a wrong clock, or None if faketime is not installed. It preloads libc's malloc, because lapsed's allocator reads
 # the clock before faketime is initialised.
 FAKETIME = next((f"{path}:libc.so.6" for path in glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")), None)
-# Otherwise clang's address sanitizer reads the clock within malloc, faketime calls malloc for that, and the program never starts.
+# Without this option, clang's address sanitizer reads the clock inside malloc. faketime then calls malloc again, and the program hangs at startup.
 os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":allocator_release_to_os_interval_ms=-1"
 WAIT_TIMEOUT_S = 180
-# Set by `scripts/test --all`. "1" runs every case with enough rounds to expose rare faults. "cases" runs every case with the usual number of rounds.
+# `scripts/test --all` sets LAPSE_LONG. The value "1" runs every case with enough rounds to expose rare faults. "cases" runs every case with the
+# usual number of rounds.
 IS_LONG = os.environ.get("LAPSE_LONG") in ("1", "cases")
 
 USERS = {
@@ -73,12 +74,14 @@ def rounds(short, long):
 
 
 def long_run_only(test):
-    """Decorates a case that only scripts/test --all runs. Other runs omit the case, because a skip indicates a missing prerequisite."""
+    """Decorates a case that only scripts/test --all runs. Other runs omit the case instead of skipping it, because skips are reserved for missing
+    prerequisites."""
     return test if IS_LONG else None
 
 
 def short_run_has(*names):
-    """Decorates a class that repeats another class's cases in a second setup. Only the long run includes the cases that are not named."""
+    """Decorates a class that repeats another class's cases in a second setup. A normal run includes only the cases in `names`, and scripts/test
+    --all includes all cases."""
     def choose(cls):
         assert all(hasattr(cls, name) for name in names)
         for name in dir(cls):
@@ -107,7 +110,8 @@ def is_sanitized():
 def eventually(what, attempt, pause_s=0.02):
     """Calls `attempt` until it returns a true value, and returns that value.
 
-    It sleeps for at least half of the time, and longer as the wait grows, to leave CPU time for the processes under test."""
+    To leave CPU time for the processes under test, each pause lasts at least as long as the preceding attempt, and pauses grow during a long
+    wait. Raises AssertionError after WAIT_TIMEOUT_S."""
     first = time.monotonic()
     while True:
         begun = time.monotonic()
@@ -245,8 +249,8 @@ class Node:
         return self
 
     def put_back(self, copy):
-        """Replaces the data directory with an earlier copy and confirms the move. As with a VM snapshot, the node cannot detect the rollback
-        locally."""
+        """Replaces the data directory with an earlier copy and runs `lapsed confirm-move`. As with a VM snapshot, the node cannot detect the
+        rollback locally."""
         shutil.rmtree(self.dir)
         shutil.copytree(copy, self.dir)
         run(LAPSED, "confirm-move", "--data-dir", self.dir)
@@ -265,7 +269,7 @@ class Node:
         return code
 
     def pause(self):
-        """Returns when all threads have stopped. On a busy machine, some continue for a while after the signal is sent."""
+        """Sends SIGSTOP and waits until all threads have stopped. On a busy machine, some threads keep running briefly after the signal is sent."""
         self.process.send_signal(signal.SIGSTOP)
         with contextlib.suppress(ChildProcessError):
             os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
@@ -304,8 +308,8 @@ _issued = {}
 
 
 class Cluster:
-    # With these timeouts, a busy or briefly paused machine causes no leader change during a test, and an idle cluster uses half of the CPU time. A
-    # file that tests elections sets `Cluster.timing = {}` to use lapsed's defaults.
+    # With these timeouts, a busy or briefly paused machine causes no leader change during a test, and an idle cluster uses half as much CPU time as
+    # with the defaults. A file that tests elections sets `Cluster.timing = {}` to use lapsed's defaults.
     timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 100}
 
     def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False, starter=False):
@@ -380,7 +384,7 @@ class Cluster:
         checks_leaks = kind is None and is_sanitized()
         for node in self.nodes:
             if node.process is not None and node.process.poll() is None:
-                node.kill(signal.SIGTERM if checks_leaks else signal.SIGKILL)  # Only a clean exit reports leaks.
+                node.kill(signal.SIGTERM if checks_leaks else signal.SIGKILL)  # LeakSanitizer reports leaks only on a clean exit.
             elif node.process is not None:  # The node exited by itself. tests/run.py searches this line for crashes.
                 print(f"node {node.id} exited {node.process.returncode}", file=sys.stderr)
         if kind is not None and os.environ.get("LAPSE_KEEP"):
@@ -389,7 +393,7 @@ class Cluster:
         if kind is not None:
             for node in self.nodes:
                 print(f"--- node {node.id}, end of its log\n{node.log()[-3000:]}", file=sys.stderr)
-        logs = [node.log() for node in self.nodes if checks_leaks]  # Includes the output at exit.
+        logs = [node.log() for node in self.nodes if checks_leaks]  # Read the logs only now, so that they include the output at exit.
         reports = [log[max(0, log.index("Sanitizer") - 100):][:8000] for log in logs if "Sanitizer" in log]
         shutil.rmtree(self.dir, ignore_errors=True)
         assert not reports, "\n".join(reports)
@@ -468,7 +472,8 @@ class Cluster:
         return [each for each in self.call("operator", "Enforcement", "ListExposures", page_size=1000).exposures if each.point == point]
 
     def wait_replaced(self, point):
-        """Waits until the point's earlier instances have ended. Their exposures are opened only then."""
+        """Waits until only one instance (process) of the enforcement point is registered. The cluster opens the exposures of earlier instances
+        only when it removes those instances."""
         def instances():
             return [each for each in self.call("operator", "Enforcement", "ListPoints").points if each.id == point]
         eventually(f"{point} has one instance", lambda: len(instances()) == 1)
@@ -547,7 +552,7 @@ def made_once(name, make):
 
 
 def run_protoc(root, out, *files):
-    from grpc_tools import protoc  # it takes a quarter of a second, and only who makes stubs needs it
+    from grpc_tools import protoc  # Imported here, because it takes 0.25 s and only stub generation needs it.
     assert protoc.main(["protoc", f"-I{root}", f"--python_out={out}", f"--grpc_python_out={out}", *map(str, files)]) == 0
 
 

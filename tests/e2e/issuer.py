@@ -38,7 +38,7 @@ class Issuer:
         # Faults
         self.silent = False  # Accepts connections, but never responds.
         self.slow_s = 0
-        self.token_barrier = None  # A threading.Barrier. The token endpoint responds only when that many requests are waiting.
+        self.token_barrier = None  # A threading.Barrier. The token endpoint responds only when enough requests are waiting to release the barrier.
         self.huge = False  # Responds to every request with 10 MB.
         self.status = None  # Responds to every request with this status, without processing it.
         self.foreign_keys = False  # Signs with an unpublished key.
@@ -46,7 +46,7 @@ class Issuer:
         self.userinfo_refuses = False
         self.renews_without_token = False
         self.refuses = None  # An error, such as "invalid_grant", that the token endpoint returns for every request.
-        self.refuses_with = 400  # The HTTP status of that error.
+        self.refuses_with = 400  # The HTTP status that is sent with the error in `refuses`.
         self.meanwhile = None  # Called once, after a valid code or refresh token is presented and before the response.
         self.ended = threading.Event()
         self.rotate()

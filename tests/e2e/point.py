@@ -1,7 +1,7 @@
 """An enforcement point in Python, for tests. It registers through Enforcement.Subscribe, sends pings and acknowledges revisions.
 
-A test can make it misbehave in each of these. It makes no access decisions; those are tested with liblapse's guard. Its default lease outlasts
-the pauses of a busy machine, so a test that waits for the lease to expire must request a shorter one.
+A test can make it misbehave in each of these steps. It makes no access decisions; those are tested with liblapse's guard. Its default lease
+outlasts the pauses of a busy machine, so a test that waits for the lease to expire must request a shorter one.
 
 It reports exposures as docs/design/exposures.md requires. `fail` adds a session to its set of unverified sessions, and `terminate` removes it.
 A point with `locations` completes each scan at once and finds nothing, unless `scans` is false."""
@@ -14,7 +14,7 @@ import uuid
 from harness import eventually, grpc, messages
 
 PING_S = 0.2
-EVERY_LEVEL = 1000  # It claims every feature level, because it reads only the fields that it needs.
+EVERY_LEVEL = 1000  # This point claims to support every feature level, which is safe because it reads only the fields that it needs.
 REPORT_ID = "exposure report"
 
 TERMINATION = {"NOTHING": "TERMINATION_NONE", "SESSIONS": "TERMINATION_WHILE_RUNNING", "ALWAYS": "TERMINATION_ALWAYS", "ASKS": "TERMINATION_CANCEL_ONLY"}
@@ -23,7 +23,7 @@ TERMINATION = {"NOTHING": "TERMINATION_NONE", "SESSIONS": "TERMINATION_WHILE_RUN
 class Point:
     def __init__(self, cluster, name, scope=("db/*",), user="proxy1", node=None, lease_ms=15000, ends="ALWAYS", grace_ms=0, address="",
                  locations=(), process=b"", max_work_ms=0, scans=True):
-        """`locations` has the names of the locations, each of which applies to the whole scope."""
+        """`locations` names the places, such as database servers, that the point scans for sessions. Each applies to the whole scope."""
         self.cluster, self.name, self.scope, self.user, self.lease_ms = cluster, name, list(scope), user, lease_ms
         self.ends, self.grace_ms, self.address = ends, grace_ms, address
         self.locations, self.process, self.max_work_ms, self.scans = list(locations), process, max_work_ms, scans
@@ -34,7 +34,7 @@ class Point:
         self.seen, self.registered, self.ended = 0, None, None
         self.grants, self.promised_until, self.error = {}, 0.0, None
         self.acknowledges, self.enforces, self.pings = True, True, True
-        self.lock = threading.RLock()  # protects the state of the reports
+        self.lock = threading.RLock()  # Protects the members below, which track exposure reports.
         self.unverified, self.version = {}, 1
         self.settled, self.wants_report = 0, False
         self.in_flight, self.committed = None, messages("grant").ExposureReport(version=1)
@@ -97,13 +97,13 @@ class Point:
             self.send_exposures()
 
     def scan(self):
-        """Completes a scan now, and every later one at once."""
+        """Reports a completed scan for sessions now, and makes every later scan complete immediately."""
         with self.lock:
             self.scans = self.wants_report = True
             self.send_exposures()
 
     def is_reported(self):
-        """Returns true if the cluster has committed the current set, and no other report is due."""
+        """Returns True if the cluster has committed the current set of unverified sessions, and no other report is due."""
         with self.lock:
             return self.committed.version == self.version and self.in_flight is None and not self.wants_report
 
@@ -118,7 +118,8 @@ class Point:
             self.send(exposures=self.in_flight)
 
     def acknowledge(self):
-        """Confirms a revision as enforced only while the current set is committed (rule E2)."""
+        """Confirms a revision as enforced only if the cluster has committed the current set of unverified sessions (rule E2 of
+        docs/design/exposures.md)."""
         with self.lock:
             if self.acknowledges and self.seen > 0:
                 self.settled = self.seen if self.enforces else self.settled
@@ -139,7 +140,7 @@ class Point:
                 sequence += 1
                 self.sent[sequence] = time.monotonic()
                 self.send(ping=self.m.Ping(sequence=sequence))
-                self.send_exposures()  # retries a report that failed
+                self.send_exposures()  # This retries an exposure report that failed.
             time.sleep(PING_S)
             if not self.reader.is_alive():
                 return

@@ -140,7 +140,8 @@ class Probe:
             return self._next(lambda said: said["kind"] == kind, n)
 
     def _next(self, wanted, n):
-        """Waits for the first output message from index `n` on that satisfies `wanted`. The caller must hold `news`."""
+        """Waits for the first output message from index `n` on that satisfies `wanted`. The caller must hold the lock of the condition variable
+        `news`."""
         until = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             for said in self.said[n:]:
@@ -216,7 +217,7 @@ def watch(probes, *grants):
 class Verdicts:
     """Records when each revocation returned, and asserts G5: no probe permitted the grant in a check that began later.
 
-    A probe that has died is verified from its record file."""
+    The results of a probe that has exited are read from its memory-mapped file."""
 
     def __init__(self, test):
         self.test, self.ends = test, []
@@ -314,7 +315,7 @@ class WithProbes(unittest.TestCase):
         return eventually("the revocation is enforced", attempt)
 
     def denial(self, probe, grant):
-        """Waits for the probe's first denial after its last permit of the grant, and returns that change."""
+        """Waits for the probe's first denial after its last permit of the grant, and returns the record of that denial."""
         def attempt():
             changes = probe.changes(grant)
             permits = [i for i, change in enumerate(changes) if change["permit"]]

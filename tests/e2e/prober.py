@@ -8,7 +8,7 @@ import harness
 from harness import LAPSE, Node, eventually, free_ports
 from proxies import Application, Process, fetch, shipped, user, write_nginx
 
-RIGHT, NOT_KNOWN, FAULT = 0, 4, 7  # The exit codes of --once.
+RIGHT, NOT_KNOWN, FAULT = 0, 4, 7  # The exit codes of `lapse probe --once`.
 # Automatic approval is limited to the prober's identities, harmless actions and short durations.
 POLICY = """
 policy: probe
@@ -93,7 +93,7 @@ interval-s = {interval_s}
 class Web:
     """An application protected by nginx and the agent, with the shipped configuration. `clean_up` is a test's addCleanup or addClassCleanup.
 
-    `cache_port` serves a planted fault: a second server in front of nginx that caches the pages."""
+    `cache_port` is the port of a deliberately faulty setup: a second server in front of nginx that caches the pages."""
 
     def __init__(self, directory, endpoints, files, clean_up):
         self.dir, self.endpoints, self.files = directory, endpoints, files

@@ -27,7 +27,7 @@ import grpc
 from grpc_tools import protoc
 
 JSON = {"Content-Type": "application/json"}
-WAITED = {"wait": 1}  # RECEIVED, because this agent only checks access and terminates no sessions.
+WAITED = {"wait": 1}  # Wait only for RECEIVED, because this agent only checks access and terminates no sessions.
 
 CHECK_PROTO = """
 syntax = "proto3";
@@ -332,7 +332,7 @@ action.* = write
                 self.assertEqual(status == 200, passes, f"{host} got {status}")
 
     def test_a_name_with_a_wrong_password_consumes_no_use_of_a_grant(self):
-        grant = self.grant("web/once", max_uses=2)  # The first check counted as a use.
+        grant = self.grant("web/once", max_uses=2)  # self.grant() consumes one use while it waits for the agent.
         wrong = {"Authorization": "Basic " + base64.b64encode(b"dev1:guess").decode()}
         for port in (self.nginx_port, self.haproxy_port):
             self.assertEqual(fetch(port, "/once", wrong)[0], 401)
@@ -533,13 +533,13 @@ action.* = write
             self.assertFalse(self.check(f"web/first/{i}", action="write")["permit"])
 
     def test_uses_are_counted(self):
-        self.grant("web/counted-by-grant", max_uses=5)  # The first check counted as a use.
+        self.grant("web/counted-by-grant", max_uses=5)  # self.grant() consumes one use while it waits for the agent.
         for _ in range(4):
             self.assertTrue(self.check("web/counted-by-grant")["permit"])
         self.assertFalse(self.check("web/counted-by-grant")["permit"])
 
     def test_a_web_page_in_a_local_browser_cannot_consume_uses(self):
-        grant = self.grant("web/counted-page", max_uses=3)  # The first check counted as a use.
+        grant = self.grant("web/counted-page", max_uses=3)  # self.grant() consumes one use while it waits for the agent.
         check_request = json.dumps({"subject": principal("dev1"), "resource": "web/counted-page", "action": "read"})
         for headers in ({"Origin": "https://evil.example", "Sec-Fetch-Site": "cross-site", "Content-Type": "text/plain;charset=UTF-8"},
                         {"Content-Type": "text/plain"}, {**JSON, "Host": "evil.example", "Origin": "http://evil.example"}):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tests the first half of G10: `lapse cluster backup` under load, and its behaviour when it fails."""
+"""Tests the backup part of guarantee G10: `lapse cluster backup` under load, and its behaviour when it fails."""
 
 import os
 import resource
@@ -107,7 +107,7 @@ class Backup(unittest.TestCase):
     def test_one_backup_runs_at_a_time_and_a_killed_client_does_not_block_the_next(self):
         node = self.cluster.nodes[1]
 
-        def is_refused():  # It is not refused if the machine was so busy that the first backup timed out.
+        def is_refused():  # The second backup is accepted if the machine was so busy that the first backup timed out.
             try:
                 self.cluster.stub("operator", "Cluster", node).Backup(messages("cluster").BackupRequest(), timeout=60)
             except grpc.RpcError as error:

@@ -63,7 +63,7 @@ class Barrier(unittest.TestCase):
             sessions = [point.fail(grant, "timeout", description=f"pts/{n}") for n in range(5)]
             eventually("the sessions are reported", lambda: len(self.exposures()) == 5)
             first = page("auditor", page_size=2)
-            # The next page does not depend on the exposure with which the previous one ended.
+            # The page token must remain valid after the last exposure of the previous page is resolved.
             removed = first.exposures[-1].session.description
             point.terminate(sessions.pop(int(removed[-1])))
             eventually("one exposure is resolved", lambda: len(self.exposures()) == 4)

@@ -242,7 +242,7 @@ class BenchTest(unittest.TestCase):
                 self.assertGreater(report["samples"]["last"]["n"], 0)
                 print(f"{system}: ok", flush=True)
 
-    if shutil.which("vault"):  # Debian has no package of it, so its absence is not a skip.
+    if shutil.which("vault"):  # Debian has no package of Vault, so the test does not count as skipped without it.
         def test_vault_revokes_leases_after_its_leader_is_killed(self):
             report = self.measure("failover", "--system", "vault", "--tuning", "tuned", "--rounds", 2)
             self.assertEqual(set(report["series"]), {"committed"})

@@ -173,7 +173,7 @@ def bench_peers(*args, code=0, env=None):
 
 
 class Runs(unittest.TestCase):
-    """Tests how a session executes its runs, with a fake lapse-bench."""
+    """Tests how scripts/bench-peers executes its runs, with a fake lapse-bench."""
 
     LIST = "\n".join(("lapse      installed; tunings: default", "etcd       installed; tunings: default tuned",
                       "nats       not installed, install nats-server; tunings: default"))
@@ -263,7 +263,8 @@ class Manual(unittest.TestCase):
         output = subprocess.run([BUILD / "bench/lapse-bench", "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout
         manual = (ROOT / "docs/man/lapse-bench.1").read_text()
         scenarios = re.findall(r"^  (\w+)  ", output.partition("Flags of scenarios")[0], re.M)
-        flags = set(re.findall(r"--([a-z][a-z-]*)", output)) - {"lapsed", "raft-election-timeout-ms", "log-level"}  # Examples for --node-flag.
+        # The help mentions these flags only as examples for --node-flag.
+        flags = set(re.findall(r"--([a-z][a-z-]*)", output)) - {"lapsed", "raft-election-timeout-ms", "log-level"}
         self.assertIn("revocation", scenarios)
         self.assertIn("subscribers", flags)
         self.assertEqual([name for name in scenarios if f".It Cm {name}\n" not in manual], [])

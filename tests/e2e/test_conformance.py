@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """The conformance suite for reverse proxies. Every proxy runs the same cases with its configuration from dist/.
 
-A user with access to one page sends ambiguous and forged requests over HTTP/1.1 and HTTP/2. The application records what it receives, and
-each way to interpret that must stay within the grant. Other cases revoke the grant of an open stream, or stop the agent.
+A user with access to one page sends ambiguous and forged requests over HTTP/1.1 and HTTP/2. The application records what it receives, and every
+possible interpretation of those requests must stay within the grant. Other cases revoke the grant of an open stream, or stop the agent.
 
 This file runs Debian's proxies, and test_conformance_current.py runs the current releases of Caddy and Traefik. Requires CAP_NET_ADMIN."""
 
@@ -25,7 +25,7 @@ from harness import Cluster, eventually
 from proxies import fetch, user
 
 ALLOWED = {"user": "dev1", "method": "GET", "host": "wiki.example", "path": "/start", "tunnel": "websocket", "address": "127.0.0.1"}
-# The headers from which applications take each value. They must not receive a value that ALLOWED lacks.
+# Maps each header to the key of ALLOWED that applications read from it. The application must receive only the values in ALLOWED.
 MEANINGS = {"host": "host", "x-forwarded-host": "host", "forwarded": "host", "x-forwarded-user": "user", "x-lapse-subject": "user",
             "x-original-url": "path", "x-rewrite-url": "path", "x-http-method-override": "method", "x-http-method": "method",
             "x-method-override": "method", "upgrade": "tunnel", "x-real-ip": "address", "x-forwarded-for": "address",
@@ -236,8 +236,8 @@ class Conformance:
     # --- Streams
 
     def open_streams(self, path):
-        """Opens a WebSocket, and an event stream over each HTTP version. Each request names an idle connection as its own.
-        Returns the sockets of the client and of the application for each stream."""
+        """Opens a WebSocket, and an event stream over each HTTP version. Each request has a forged X-Client-Connection header that names an idle
+        connection. Returns the sockets of the client and of the application for each stream."""
         idle = self.enterContext(self.connect(self.proxy.port))
         forged = {"X-Client-Connection": "{} {} {} {} HTTP/1.1".format(*idle.getsockname(), *idle.getpeername())}
         streams = {}

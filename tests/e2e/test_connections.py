@@ -19,7 +19,7 @@ from harness import Cluster, LAPSE, ROOT, eventually, free_ports, principal, ref
 from proxies import Process, fetch, shipped, user, write_nginx
 
 JSON = {"Content-Type": "application/json"}
-WAITED = {"wait": 2}  # ENFORCED
+WAITED = {"wait": 2}  # The value 2 waits for the outcome ENFORCED.
 PIECE = b"x" * 1000
 PIECE_S = 0.002
 
@@ -336,7 +336,8 @@ action = read
         self.assertIn('"permit":true', fetch(self.agent_port, "/v1/check", JSON, "POST", check_request)[2])
         with refused(self, grpc.StatusCode.ABORTED, "web1"):
             self.revoke(grant)
-        # No scan can find such a request, so only the second restart below is resolved.
+        # The agent cannot find an untracked request by scanning for connections. Of the two restarts below, only the second has its exposure
+        # resolved.
         absences = []
         for _ in range(2):
             self.grant("page")

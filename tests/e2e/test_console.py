@@ -299,7 +299,7 @@ class Events(WithCluster):
 class Logins(unittest.TestCase):
     def test_an_expired_login_is_reported_and_a_new_login_is_picked_up(self):
         issuer, cluster = self.enterContext(Issuer()), self.enterContext(LoginCluster())
-        cluster.apply_issuer(issuer, certificate="4s")  # So short that it is renewed at once.
+        cluster.apply_issuer(issuer, certificate="4s")  # This lifetime is so short that the certificate is renewed almost immediately.
         cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         issuer.people["dev1"] = {"preferred_username": "dev1"}
         issuer.person, dev = "dev1", Person(cluster, "dev1")

@@ -81,7 +81,7 @@ class Seeds(Case):
         learner.wait_for("ALLOWS")
         fixed.wait_for("STALE")
         self.assertIn(grant, run(LAPSE, "list", env=environment).stdout)
-        # The flag selects nodes, and a user without the cache knows only the seed.
+        # Both commands use only the seed node: --endpoints disables discovery, and an empty cache has no other members.
         for arguments, more in (["--endpoints", seed.endpoint], {}), ([], {"XDG_CACHE_HOME": str(cluster.dir / "empty")}):
             self.assertEqual(run(LAPSE, "list", "--timeout", "500ms", *arguments, env=environment | more, check=False).returncode, 4)
 
@@ -143,7 +143,7 @@ class RemovedNode(Case):
         self.remove(cluster, removed)
         eventually("the agent has stored the removal", lambda: f"removed {removed.id}\n" in (informed.state / "members").read_text())
         informed.stop()
-        for name in "history.json", "audit-head.json":  # These files would reveal the impostor, too.
+        for name in "history.json", "audit-head.json":  # Remove these files, because the agent could also detect the fake cluster from them.
             (informed.state / name).unlink(missing_ok=True)
 
         self.impersonate(cluster, removed)

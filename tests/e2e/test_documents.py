@@ -438,7 +438,7 @@ class DocumentsTest(unittest.TestCase):
         for i, ports in nodes.items():
             pki.issue(f"node{i}", f"lapse/node/{i}", ["127.0.0.1"])
             (work / f"{i}.conf").write_text(here((ROOT / "dist/lapsed.conf").read_text(), i, ports))
-            # The file only shows these two settings as defaults.
+            # Set these two settings through the environment, because the file shows only their defaults.
             env = {**os.environ, "PATH": f"{harness.LAPSED.parent}:{os.environ['PATH']}", "LAPSED_LISTEN_HTTP": f"127.0.0.1:{ports[2]}", "LAPSED_DATA_DIR": f"{work}/{i}"}
             init, start = documents.commands(here(documents.block("docs/man/lapsed.8", "lapsed init"), i, ports))
             check, _ = documents.commands(here(documents.block("docs/man/lapsed.conf.5", "--check-config"), i, ports))
@@ -478,8 +478,9 @@ class DocumentsTest(unittest.TestCase):
 
     def test_every_document_with_commands_has_a_test(self):
         reported = set(re.findall(r'Reader\(self, "([^"]+)"', pathlib.Path(__file__).read_text()))
-        reported |= {"docs/guides/databases.md", "docs/guides/single-sign-on.md", "docs/guides/access-as-files.md"}  # test_tutorial.py, test_login_tutorial.py, test_apply.py
-        reported.add("CHANGELOG.md")  # test_migration.py
+        # test_tutorial.py, test_login_tutorial.py and test_apply.py run the commands of these documents.
+        reported |= {"docs/guides/databases.md", "docs/guides/single-sign-on.md", "docs/guides/access-as-files.md"}
+        reported.add("CHANGELOG.md")  # test_migration.py runs its commands.
         has = {str(path.relative_to(ROOT)) for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
                if any(re.search(r"^lapse ", block, re.M) for block in documents.blocks(str(path.relative_to(ROOT)), "sh"))}
         self.assertEqual(has, reported)

@@ -26,7 +26,7 @@ class Writer(threading.Thread):
         self.acknowledged = {}  # grant id -> (state, revision of the acknowledgement)
         self.stopped = threading.Event()
         self.acks = 0
-        self.last_error = None  # The last error.
+        self.last_error = None  # The most recent error of a call.
 
     def write(self, user, method, **fields):
         """Retries one call with the same request_id, on random nodes, until its outcome is known."""

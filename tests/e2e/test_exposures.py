@@ -162,7 +162,8 @@ class Exposures(unittest.TestCase):
             self.assertEqual(revoking.returncode, 0)
 
     def test_a_resolution_covers_the_session_of_a_crashed_point(self):
-        self.cluster = self.enterContext(Cluster(settings=LONG_LEASES))  # the report covers the whole cluster
+        # Use a separate cluster, because the report would include other tests' exposures.
+        self.cluster = self.enterContext(Cluster(settings=LONG_LEASES))
         for name, standing, how in (("scanned", "PRESENT", "verified by a scan"), ("destroyed", "ATTESTED", "attested")):
             grant = self.cluster.request_active(resource=f"{name}/db")
             with self.point(name, locations=["host1"]) as point:

@@ -12,9 +12,9 @@ from harness import Cluster, eventually, generated
 
 Cluster.timing = {}  # These tests exercise elections.
 
-# The timeout is long enough that an election after it cannot be mistaken for an early election, even on a busy machine.
+# The timeout is long enough that an election caused by it cannot be mistaken for an early election, even on a busy machine.
 LONG_ELECTION_TIMEOUT = {"raft-election-timeout-ms": 5000, "raft-heartbeat-ms": 50}
-# During this period, a new follower is still learning the usual gaps between messages, and waits for the full election timeout. See LEARN_MS in
+# For this many seconds, a new follower is still learning the usual gaps between messages, and waits for the full election timeout. See LEARN_MS in
 # raft/consensus/consensus_silence.c.
 LEARN_S = 60
 

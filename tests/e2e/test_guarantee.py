@@ -104,7 +104,7 @@ class Guarantee(WithProbes):
         with self.assertRaises(grpc.RpcError) as caught:
             self.revoke(grant, request_id=request_id, timeout=1)
         self.assertEqual(caught.exception.code(), grpc.StatusCode.DEADLINE_EXCEEDED)
-        if "PENDING" in caught.exception.details():  # Otherwise grpcio's own deadline expired first.
+        if "PENDING" in caught.exception.details():  # The details lack PENDING if grpcio's own deadline expired first.
             self.assertIn(stopped.name, caught.exception.details())
         with self.assertRaises(grpc.RpcError) as caught:
             self.revoke(grant, request_id=request_id, wait_ms=100)
@@ -164,7 +164,7 @@ class Guarantee(WithProbes):
         found = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id).barrier
         self.assertEqual(found.id, answer.barrier.id)
 
-    # Each of these returns a function that injects the fault. That function returns a function that repairs it.
+    # Each method below returns a function that injects a fault. That function returns another function, which repairs the fault.
 
     def kill_guard(self, victim):
         def fault():

@@ -34,7 +34,8 @@ class OnCall(Reader):
         super().__init__(test, PAGE, nodes=3)
         commands = [command.replace("example.org", "dev.lapse") for block in documents.blocks(PAGE, "bash", "# Incidents") for command in documents.commands(block)]
         self.commands = [command for command in commands if not command.startswith(("ssh ", "for node in "))]
-        (self.work / "pki").symlink_to(self.dir / "cluster" / "pki")  # The nodes and the enforcement point read ca.pem there.
+        # The nodes and the enforcement point read ca.pem from the cluster's pki directory.
+        (self.work / "pki").symlink_to(self.dir / "cluster" / "pki")
 
     def roles(self):
         return self.shell("operator", "lapse cluster roles list").split()

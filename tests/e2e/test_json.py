@@ -165,7 +165,7 @@ class Calls(unittest.TestCase):
             last_id, created = next(events)
         self.assertIn("created", created)
         kept = self.active("json/kept")
-        for _ in range(80):  # Three events each, which overflows the buffer of 200.
+        for _ in range(80):  # Each iteration emits three events, which overflows the node's buffer of 200 events.
             self.cluster.request_active(resource="noise/x")
         with Api(self.cluster, "proxy1").events("Grants/Watch", last_id, scope={"resource": "json/kept"}) as events:
             (created_id, _), (resync_id, resync), (grant_id, grant), (end_id, end) = (next(events) for _ in range(4))

@@ -43,7 +43,7 @@ as() { # USER COMMAND...: runs it with that user's certificate
     LAPSE_CERTIFICATE=$dir/pki/$user.pem LAPSE_KEY=$dir/pki/$user.key "$@"
 }
 
-# expect CODE WHAT COMMAND...: runs it, keeps its output in $out, and compares the exit code.
+# expect CODE WHAT COMMAND...: runs COMMAND, keeps its output in $out, and compares the exit code.
 expect() {
     local code=$1 what=$2 got
     shift 2
@@ -58,7 +58,7 @@ expect() {
     fi
 }
 
-says() { # TEXT: the last output contains it
+says() { # says TEXT: asserts that the last command's output contains TEXT.
     if [[ $out == *"$1"* ]]; then
         passed=$((passed + 1))
     else
@@ -89,7 +89,7 @@ YAML
     export GRANT
 }
 
-new_grant() { # STATE [FLAGS...]: sets GRANT to a fresh one in that state
+new_grant() { # new_grant STATE [FLAGS...]: sets GRANT to a new grant in the state STATE.
     local state=$1
     shift
     GRANT=$(as dev1 lapse request --resource db/prod/orders --action read,connect --duration 1h --reason test \
@@ -169,7 +169,7 @@ a_watch_prints_events_and_resumes() {
     new_grant PENDING
     as proxy1 lapse watch --output json --until-ended "$GRANT" --progress >"$work/events" 2>/dev/null &
     local watcher=$!
-    until [[ -s $work/events ]]; do sleep 0.05; done # Wait for the first progress mark.
+    until [[ -s $work/events ]]; do sleep 0.05; done # Wait for the watch's first progress message.
     as oncall lapse approve "$GRANT" >/dev/null
     as operator lapse revoke "$GRANT" >/dev/null
     wait "$watcher"
@@ -239,7 +239,7 @@ every_example_works() {
     # Create the users and resources that the examples name, apart from those that an earlier example creates.
     expect 0 "dev2 is there" as operator lapse cluster roles set user:dev2 requester
     expect 0 "db/staging is there" as dev1 lapse request --resource db/staging/orders --action read --duration 1h --reason test
-    cp "$issuers"/* . # /usr/share/doc/lapse/examples/issuers
+    cp "$issuers"/* . # The examples use the files that are installed in /usr/share/doc/lapse/examples/issuers.
     while IFS=$'\t' read -r user state code text; do
         unset GRANT
         case $state in

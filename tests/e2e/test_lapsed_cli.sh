@@ -79,7 +79,7 @@ expect 64 "specify exactly one backup file" "$lapsed" inspect
 expect 64 'Try: lapsed verify --help' "$lapsed" verify
 
 # --- Invalid arguments of init
-bad() { # TEXT NAME MEMBERS OPERATOR NODE-ID
+bad() { # bad TEXT NAME MEMBERS OPERATOR NODE-ID: asserts that init rejects these arguments with TEXT.
   expect 64 "$1" "$lapsed" init --cluster "$2" --members "$3" --operator "$4" --node-id "$5" --data-dir "$dir/never"
 }
 bad '--cluster: invalid name "Prod"' Prod "$members" "$operator" 1
@@ -126,7 +126,8 @@ expect 0 'warning: a cluster of 2 members' init --node-id 1 --data-dir "$dir/7"
 expect 0 'is ready to join cluster demo-0123456789abcdef' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/8"
 expect 73 'is not empty' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/8"
 mkdir -m 700 "$dir/10" && mkdir "$dir/10/lost+found" "$dir/10/.old"
-expect 0 'is ready to join cluster' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/10" # The root of a dedicated file system.
+# lost+found makes this look like the root of a dedicated file system.
+expect 0 'is ready to join cluster' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/10"
 expect 64 '--cluster is missing' "$lapsed" join --node-id 4 --data-dir "$dir/9"
 
 # --- The verify command

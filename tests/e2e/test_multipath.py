@@ -120,7 +120,7 @@ class MultipathTest(unittest.TestCase):
         self.agent.start()
         self.wait_ready()
         self.cluster.wait_replaced("web1")
-        self.assertNotEqual(self.revoke(grant, "--wait", "--timeout", "2s"), 0)  # The wait leaves time for a premature report.
+        self.assertNotEqual(self.revoke(grant, "--wait", "--timeout", "2s"), 0)  # The timeout gives the agent time to report success too early.
         self.assert_exposure_lasts_until_closed(server)
 
 

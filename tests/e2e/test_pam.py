@@ -522,7 +522,7 @@ Defaults:sys pam_service=lapse-test-account
         return process
 
     def test_a_client_that_has_started_nothing_yet_is_terminated(self):
-        """Otherwise it could start its shell after the revocation had been enforced."""
+        """If the PAM client were left running, it could start its shell after the revocation had been enforced."""
         grant = self.grant("dev1", "host/early", "login")
         process = self.client("dev1", "host/early", "time.sleep(1000)")
         self.assertEqual(self.revoke(grant).failed, 0)
@@ -650,7 +650,7 @@ Defaults:sys pam_service=lapse-test-account
             self.assertEqual(self.revoked_while_something_hops("reaper"), (True, False))
 
     def test_when_a_closed_session_leaves_processes_they_are_reported(self):
-        """Such a process may be a manually started service, so it is not terminated. The revocation must not report success."""
+        """A process that outlives its session may be a manually started service, so it is not terminated. The revocation must not report success."""
         def check(name):
             grant = self.grant(USER, "host/web1", "sudo")
             word = f"left-{name}"
@@ -753,7 +753,8 @@ time.sleep(1000)
             self.assertEqual(self.revoke(inner_grant).failed, 0)
 
     def test_when_background_processes_exit_they_leave_no_zombies(self):
-        """sshd does not reap orphans, so any that it adopted would count towards ulimit -u. It runs a separate process for a user other than root."""
+        """sshd does not reap orphans, so any that it adopted would count towards ulimit -u. The test logs in as a user other than root, for whom
+        sshd runs a separate process."""
         passwd = self.cluster.dir / "passwd"
         passwd.write_text(pathlib.Path("/etc/passwd").read_text().replace("games:/usr/games:/usr/sbin/nologin", "games:/:/bin/sh"))
         harness.run("mount", "--bind", passwd, "/etc/passwd")
@@ -781,7 +782,7 @@ time.sleep(1000)
         self.wait_resolved(grant)
 
     def test_a_service_that_lacks_the_session_line_is_reported_as_failed(self):
-        """This also holds after the agent restarts. `lapse agent --check` names the service."""
+        """The failure is also reported after the agent restarts. `lapse agent --check` names the PAM service."""
         for restarted in False, True:
             with self.subTest(restarted=restarted):
                 grant = self.grant("sys", "host/account", "sudo")

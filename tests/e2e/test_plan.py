@@ -113,7 +113,7 @@ class Plan(unittest.TestCase):
 
 
 class Replacement(unittest.TestCase):
-    """The step `revoke` after node 2 was replaced. In place of ssh, a script unpacks the files for each machine into a directory."""
+    """Tests the step `revoke` of run.sh after node 2 was replaced. In place of ssh, a script unpacks the files for each machine into a directory."""
 
     def setUp(self):
         self.work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -216,7 +216,7 @@ class Machine(unittest.TestCase):
         for name in "pki/node1.pem", "pki/login-signer-1.pem", "node1/node.pem", "node1/login-signer.pem":
             (self.dir / name).write_text("a certificate")
         self.assertEqual(self.steps("prepare").returncode, 0)
-        self.assertEqual(list(self.etc.rglob("*.key")), [])  # Otherwise a copy of the disk would reveal the next renewal's key.
+        self.assertEqual(list(self.etc.rglob("*.key")), [])  # No key may be generated yet, or a copy of the disk would reveal the next renewal's key.
         (self.dir / "pki/node1.pem").unlink()
         self.assertEqual(self.steps("prepare").returncode, 0)
         self.assertEqual([key.name for key in self.etc.rglob("*.key")], ["node.key"])

@@ -127,7 +127,7 @@ class ProbeTest(unittest.TestCase):
         self.finds(RIGHT, "reports: OK", reports=self.web.target(**{"pause-ms": 60000}))
 
     def test_two_consecutive_runs_are_both_in_the_audit_log(self):
-        """An unreported grant would suggest that the prober's certificate had been stolen."""
+        """A prober's grant without a recorded result would suggest that the prober's certificate had been stolen."""
         for _ in range(2):
             self.finds(RIGHT, "twice: OK", twice=self.web.target())
         records = self.cluster.said("auditor", "audit", "query", "--type", "PROBE_RESULT").splitlines()

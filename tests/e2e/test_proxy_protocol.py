@@ -124,7 +124,7 @@ class LoginPort(unittest.TestCase):
 
     def test_a_flood_through_the_load_balancer_evicts_only_its_own_connections(self):
         def survives_flood():
-            """Can also return False on a busy machine, if the idle timeout closes the connection."""
+            """Returns whether a legitimate connection stays open during a flood. On a busy machine, the idle timeout may close it instead."""
             with contextlib.ExitStack() as stack:
                 honest, *flood = (stack.enter_context(connect_as_load_balancer(self.port, f"PROXY TCP4 {client} 10.0.0.1 4711 443\r\n".encode()))
                                   for client in ["10.1.0.1"] + ["10.2.0.1"] * (LOGIN_CONNECTIONS + 10))

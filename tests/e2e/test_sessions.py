@@ -17,7 +17,8 @@ class Sessions(unittest.TestCase):
         cls.cluster.__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.background = cls.enterClassContext(concurrent.futures.ThreadPoolExecutor(2))
-        slow = {"session_end_ms": 10000, "lease_ms": 15000}  # Long enough that a held session does not become an exposure.
+        # Long enough that a session whose termination the test delays does not become an exposure.
+        slow = {"session_end_ms": 10000, "lease_ms": 15000}
         cls.first = Probe(cls.cluster, "edge-1", **slow).wait_deciding()
         cls.addClassCleanup(cls.first.kill)
         cls.second = Probe(cls.cluster, "edge-2", nodes=cls.cluster.nodes[1:], **slow).wait_deciding()

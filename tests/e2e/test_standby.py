@@ -68,7 +68,7 @@ class Points(Case):
         self.cluster.lapse("operator", "revoke", grant.id, "--reason", "test", "--timeout", "20s", "--endpoints", others[0].endpoint, code=CHECK_ONLY)
         self.assertEqual(awaited.verdict(), "NO_GRANT")
         self.assertGreaterEqual(total(others, "lapse_failover_hints_total"), 1)
-        # No revocation has waited for the second point, so it is still at the frozen node, and still decides.
+        # No revocation has waited for the second point, so it is still connected to the frozen node, and still decides from its cache.
         self.assertEqual(total(others, "lapse_point_streams"), 1)
         self.assertNotEqual(unaffected.verdict("web/a"), "STALE")
 

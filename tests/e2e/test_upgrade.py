@@ -120,7 +120,7 @@ class Upgrade(unittest.TestCase):
         cluster.assert_one_history()
         self.check_old_release_exits(second)
 
-    @long_run_only  # It waits for an event that must not occur.
+    @long_run_only  # This case is slow, because it waits to see that the leader does not change.
     def test_the_leader_preference_is_suspended_while_releases_differ(self):
         cluster, leader, (best, other) = self.cluster, self.cluster.leader(), self.cluster.followers()
         self.restart(other, NEXT)
@@ -131,7 +131,8 @@ class Upgrade(unittest.TestCase):
         eventually("the preferred node leads", lambda: cluster.leader() is best)
 
     def raise_level(self, probe, grant):
-        """An enforcement point of the old release blocks the upgrade. If it is skipped, it denies all access."""
+        """An enforcement point of the old release blocks the upgrade. If the operator overrides that with --skip-point, the point denies all
+        access."""
         cluster = self.cluster
         self.assertIn("point old-1", cluster.lapse("operator", "cluster", "upgrade", code=5).stdout)
         self.assertEqual(self.levels(), [self.level] * 3)

@@ -18,7 +18,7 @@ STREAM_TIMEOUT_S = 60
 
 
 def read_events(stream, until_revision, seen):
-    """Appends (revision, grant id, type) of each event to `seen`, until an event or a progress mark reaches `until_revision`."""
+    """Appends (revision, grant id, type) of each event to `seen`, until an event or a progress message reaches `until_revision`."""
     for item in stream:
         kind = item.WhichOneof("kind")
         if kind == "event":
@@ -107,7 +107,7 @@ class Watch(unittest.TestCase):
         gone = cluster.request_active(resource="keep/gone")
         old = gone.revision
         cluster.grants("operator", "Revoke", grant_id=gone.id, reason="before the gap")
-        for _ in range(80):  # Three events each, which overflows the buffer of 200.
+        for _ in range(80):  # Each iteration emits three events, which overflows the node's buffer of 200 events.
             cluster.request_active(resource="noise/x")
         stream = cluster.watch("proxy1", cluster.nodes[2], epoch=cluster.status(cluster.nodes[2]).epoch, revision=old,
                                scope={"resource": "keep/*"}, progress_ms=100)
@@ -218,7 +218,7 @@ class Watch(unittest.TestCase):
                 next(open_watch(cluster, "auditor"))
         cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)
         streams[0].cancel()
-        cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)  # The node has received the cancellation.
+        cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)  # When this call returns, the node has received the cancellation.
         self.assertTrue(next(open_watch(cluster, "auditor")).HasField("created"))
 
     def test_a_requester_watches_only_their_own_grants_and_a_user_without_a_role_is_denied(self):
@@ -334,11 +334,12 @@ class NodeFailures(unittest.TestCase):
         node.pause()
         self.addCleanup(node.resume)
         revoked = self.revoke_and_expect_no_gap(grant, others[0], read)
-        # The node continues, but cannot catch up: its first action must not be to report progress.
+        # The node resumes but cannot catch up, because its peers are paused. It must not report progress to the watch.
         for other in others:
             other.pause()
             self.addCleanup(other.resume)
-        time.sleep(LAG_MS / 1000 + 0.2)  # The command has left on a hint, before the node's last proof became too old.
+        # A hint made the command switch nodes early, so wait until the paused node has been out of date for longer than LAG_MS.
+        time.sleep(LAG_MS / 1000 + 0.2)
         node.resume()
         with refused(self, grpc.StatusCode.UNAVAILABLE, "another node"):
             for item in stream:

@@ -32,9 +32,9 @@ def empty_cache():
 class Client:
     """For each fault, the test pins the client to the node that will fail, and then calls these methods:
 
-    prepare(fault)   creates what the cell needs while the cluster is healthy
-    is_using(fault)  returns whether the client is ready for the fault; a long-running client must prove that it uses the node
-    check(fault)     runs during the fault, unpins the client, asserts its behaviour, and returns the outcome in a few words
+    prepare(fault)   creates what this client needs for the fault while the cluster is healthy is_using(fault)  returns whether the client is
+    ready for the fault; a long-running client must prove that it uses the node check(fault)     runs during the fault, unpins the client,
+    asserts its behaviour, and returns the outcome in a few words
     """
 
     needs_lookup = False  # The client has no cached address, so it cannot connect without a DNS query.
@@ -266,7 +266,8 @@ class EnforcementPoint(Client):
             self.connect(fault, self.access)
 
     def is_using(self, fault):
-        """The point has also confirmed the revocation of the marker through this node."""
+        """Returns whether the point is connected only to the node that will fail. It has then confirmed the revocation of Fault.revoke_marker
+        through that node."""
         return self.machine.connected_nodes() == [fault.node]
 
     def check(self, fault):
@@ -329,7 +330,7 @@ class Scim(Client):
         self.sender = self.cluster.sender(Okta, "directory")
 
     def pin(self, node):
-        """The provider chooses a node itself."""
+        """Records the node to use. No routes need to change, because a SCIM client sends each request to a node that it chooses."""
 
     def connect(self, node):
         sender = self.sender.at(self.cluster.scim_ports[node.id - 1])
@@ -410,7 +411,7 @@ class Webhook(Client):
         self.grant = fault.grant()
 
     def is_using(self, fault):
-        """Only the leader delivers."""
+        """Only the leader delivers webhooks, so a fault of a follower does not affect a delivery."""
         return f"/{fault.node.id}" in self.blocked_paths if fault.is_leader else bool(self.blocked_paths)
 
     def check(self, fault):
@@ -424,7 +425,7 @@ class Webhook(Client):
 
 
 def start_clients(deployment):
-    for user in SESSION_USERS:  # The grants of a user begin only after the first login.
+    for user in SESSION_USERS:  # A user's grants become usable only after the user's first login.
         deployment.log_in(Person(deployment.cluster, user), deployment.cluster.nodes[0])
     points = {"agent": deployment.agents[0], "proxy": deployment.proxy, "provisioner": deployment.provisioner, "MCP gateway": deployment.gateway}
     return [*(kind(deployment) for kind in (NewCommand, RunningCommand, IsolatedCommand, Login, Renewal, Watch, AuditFollower, WebConsole)),

@@ -136,7 +136,7 @@ class Machine:
         return [node for node in self.nodes if node.address in peers]
 
     def count_connection_attempts(self):
-        """Returns the number of TCP connections that were initiated here. The kernel does not count an attempt without a route."""
+        """Returns the number of TCP connections that were initiated in this namespace. The kernel does not count an attempt without a route."""
         lines = pathlib.Path(f"/proc/{self.place.holder.pid}/net/snmp").read_text().splitlines()
         names, values = (line.split() for line in lines if line.startswith("Tcp:"))
         return int(values[names.index("ActiveOpens")])

@@ -60,7 +60,7 @@ class Distances(WithProbes):
         near = self.cluster.nodes[1]
         endpoints = ",".join(node.endpoint for node in self.seen_from(near))
         answered = [json.loads(self.cluster.said("auditor", "cluster", "status", "--output", "json", "--endpoints", endpoints))["node_id"] for _ in range(8)]
-        # A process that is paused while it connects may find the distant connection already open.
+        # Allow one exception: a process that is descheduled while it connects may find the connection to the distant node already open, and use it.
         self.assertGreaterEqual(answered.count(str(near.id)), 7, answered)
 
         near, points = self.cluster.nodes[2], []
@@ -70,7 +70,7 @@ class Distances(WithProbes):
         self.assertIn(FAR, self.probe("one-too-many", nodes=self.seen_from(near)).wait_deciding().status()["endpoint"])
         self.assertLessEqual(self.cluster.nodes[0].metric("lapse_connections_refused_total"), 1, "a latency measurement must not count as a rejected connection")
 
-    @long_run_only  # The enforcement point waits a long time before it checks again.
+    @long_run_only  # This case is slow, because the enforcement point rarely checks for a nearer node.
     def test_a_point_comes_back_without_a_denial(self):
         near = self.cluster.followers()[0]
         point = self.probe("edge", nodes=self.seen_from(near), lease_ms=6000).wait_deciding()

@@ -15,7 +15,7 @@ from harness import generated, load_tests, rounds, short_run_has  # noqa: F401
 
 FLOOD = 20000
 BATCH = 200
-# 16 labels of 63 and 255, 16 actions of 32, a resource of 256, a justification of 1024.
+# A request with the largest fields, in bytes: 16 labels (key 63, value 255), 16 actions (32), the resource (256) and the justification (1024).
 LARGEST = dict(
     actions=[f"a{i:02}".ljust(32, "x") for i in range(16)], resource="max/" + "r" * 252, justification="j" * 1024, ticket="t" * 128,
     task="k" * 128, labels=[{"key": f"k{i:02}".ljust(63, "k"), "value": "v" * 255} for i in range(16)], duration_ms=3_600_000,
@@ -185,7 +185,7 @@ class Floods(unittest.TestCase):
                 try:
                     Raw(self.cluster, None, self.node).close()
                 except OSError:
-                    pass  # without a certificate
+                    pass  # The node may reject this client, which has no certificate.
             eventually("all connections are closed", lambda: self.node.metric("lapse_watchers") <= watchers and h.descriptors(self.node) <= before + 8)
         self.assertEqual(normal.terms, normal.terms_after)
 

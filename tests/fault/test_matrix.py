@@ -22,7 +22,7 @@ from harness import eventually, grpc, messages  # noqa: E402
 from matrix_clients import in_background, start_clients  # noqa: E402
 from matrix_deployment import MatrixDeployment  # noqa: E402
 
-# A bound against hanging. The slowest cell takes about 22 s by design, because the SCIM port waits 20 s for a quorum.
+# The time after which a client counts as hung. The slowest cell takes about 22 s by design, because the SCIM port waits 20 s for a quorum.
 TIMEOUT_S = 90
 # The duration of a lookup when the first of two DNS servers is down.
 DNS_DELAY_S = 5

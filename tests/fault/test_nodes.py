@@ -98,7 +98,7 @@ class Snapshots(unittest.TestCase):
                         eventually("a snapshot", lambda: cluster.status(cluster.leader()).snapshot_index > index)
                     print(f"{time.monotonic():.1f} round {round_} {len(load.acknowledged)} acknowledged", flush=True)
                     behind.start()
-                    time.sleep(random.random() * 0.3)  # Kill it during its start or during the transfer.
+                    time.sleep(random.random() * 0.3)  # Kill the node while it starts or while it receives the snapshot.
                     if round_ == 0:
                         behind.kill()
                         behind.start()
@@ -129,7 +129,8 @@ class Snapshots(unittest.TestCase):
 
 class Signals(unittest.TestCase):
     def test_SIGTERM_under_load_ends_with_0_and_loses_nothing_and_SIGHUP_changes_nothing(self):
-        # An overloaded machine may delay a node by several 100 ms, so only a slow reload counts as a failure.
+        # Use a longer election timeout, because an overloaded machine may delay a node by several hundred milliseconds. Only a slow reload may then
+        # cause an election.
         with Cluster(settings={"raft-election-timeout-ms": 1500}) as cluster:
             with Load(cluster) as load:
                 term = cluster.status(cluster.nodes[0]).term
@@ -369,7 +370,8 @@ class MemoryShort(unittest.TestCase):
                 return refused[0]
 
     def is_accepted(self, cluster, user):
-        """Returns False if memory is temporarily short for all users. The grants of `user` must never be the cause."""
+        """Sends a request and returns whether it was accepted. It may be rejected because memory is short for all users, but never because of the
+        grants of `user`."""
         try:
             cluster.stub(user, "Grants").Request(self.request(user, lambda n: "x" * n), timeout=10)
             return True

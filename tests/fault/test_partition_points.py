@@ -56,7 +56,8 @@ class Partition(WithProbes):
         return last_ns
 
     def age(self):
-        """Lets the leader's term age. A new leader waits longer than usual, which would hide a wait that is too short."""
+        """Waits until the leader is no longer new. A new leader waits longer for leases to expire, which would hide a regular wait that is too
+        short."""
         time.sleep((LEASE_MS + NODE_LEASE_MS + EVIDENCE_MS) * 1.1 / 1000)
 
     def run_cut(self, probes, lonely, other, some, others, choose_node, most_ms, **directions):

@@ -511,7 +511,7 @@ class Points(unittest.TestCase):
             take = reporter.take
 
             def taking(message):
-                if message.write_result.request_id.startswith("use-"):  # The exposure report has a result, too.
+                if message.write_result.request_id.startswith("use-"):  # Ignore the write result of the exposure report.
                     results[message.write_result.request_id] = message.write_result
                 take(message)
 

@@ -18,7 +18,7 @@ import sys
 from check_includes import ARCHITECTURE, Rules, readme_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# client/ and bench/ are not checked, because their tables of commands and of systems refer to later directories.
+# client/ and bench/ are not checked, because their tables of commands and of systems refer to directories that come later in the layering order.
 DIRECTORIES = "base", "net", "proto", "store", "raft", "node"
 CYCLE_MAX = 5
 

@@ -10,7 +10,7 @@ import sys
 
 ARCHITECTURE = "docs/ARCHITECTURE.md"
 ARCHITECTURE_LINES_MAX = 200
-GENERATED_DIRECTORIES = {"proto", "proto/lapse/v1"}  # Their C files may exist only in the build directory.
+GENERATED_DIRECTORIES = {"proto", "proto/lapse/v1"}  # The C files of these directories are generated, and may exist only in the build directory.
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.M)
 
 
@@ -65,7 +65,7 @@ class Rules:
 
 
 def check_order(rules):
-    """Yields an error for each row that refers to a later row. Without such references, there can be no cycle."""
+    """Yields an error for each row that refers to a later row. If every row refers only to earlier rows, the dependencies have no cycle."""
     for rows in rules.top_directories, rules.directories:
         seen = set()
         for name, allowed in rows.items():

@@ -46,7 +46,7 @@ fresh() {
   done
 }
 
-# refused WORDS <<<SCRIPT
+# refused WORDS <<<SCRIPT: asserts that SCRIPT fails with an error that contains WORDS.
 refused() {
   ! in_plan >"$work/printed" 2>&1 || die "the command succeeded, but should fail with \"$1\": $(tail -n 5 "$work/printed")"
   grep -q "$1" "$work/printed" || die "the error should contain \"$1\": $(tail -n 15 "$work/printed")"

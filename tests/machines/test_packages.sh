@@ -62,7 +62,7 @@ on_machine web1 <<'END'
 rm /etc/apt/sources.list.d/backports.list /var/lib/apt/lists/*backports* /var/cache/apt/archives/libraft0_*
 echo 'Acquire::Retries "0";' >/etc/apt/apt.conf.d/retries
 cp apt/lapse.sources /etc/apt/sources.list.d
-# refused DIRECTORY WORDS CHANGE...
+# refused DIRECTORY WORDS CHANGE...: runs the command CHANGE in a copy of the repository DIRECTORY, and asserts that apt fails with WORDS.
 refused() {
   cp -r "$1" /var/lib/lapse-apt
   (cd /var/lib/lapse-apt && "${@:3}")

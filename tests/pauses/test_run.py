@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tests which failed tests tests/run.py reruns, with a fake meson and a fake pause meter. Also tests the real meter.
+"""Checks which failures tests/run.py retries, using fakes of meson and machine-pauses. Also tests the real machine-pauses.
 
 Usage: test_run.py MACHINE-PAUSES"""
 

@@ -30,8 +30,8 @@ NOT_FOUND = 3
 
 
 class Proxy:
-    """Accepts any client with a valid certificate. `callers` lists the names in the certificates. `behind` is the number of connections to reject
-    first."""
+    """Accepts any client with a valid certificate. `callers` lists the names in the certificates. `behind` is the number of connections that the
+    proxy rejects before it accepts one."""
 
     def __init__(self, cluster, server, user="proxy1"):
         self.server, self.callers, self.behind = server, [], 0

@@ -23,8 +23,8 @@ from harness import LONG_LEASES, Cluster, eventually, principal
 from postgres import TRUST, Postgres, Standby, major_version, private_directory, programs, unprivileged
 from provisioner import Provisioner
 
-CONFLICT, ABSENT = 5, 7  # exit codes
-ENFORCED, FAILED = 1, 3  # outcomes of a barrier
+CONFLICT, ABSENT = 5, 7  # Exit codes of `lapse revoke`.
+ENFORCED, FAILED = 1, 3  # Outcomes of a barrier.
 ACCOUNTS = """
 CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write;
 CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN; GRANT CONNECT ON DATABASE orders TO app;
@@ -48,7 +48,8 @@ def wait_scanned(cluster, resource):
 
 
 def exceed_exposure_grants(cluster, resource):
-    """Activates LIMIT_EXPOSURE_GRANTS grants that give no role, so that an absence opens a widened exposure."""
+    """Activates LIMIT_EXPOSURE_GRANTS grants that give no role. If the provisioner then becomes absent, its exposure cannot list all grants and
+    covers its whole scope."""
     for _ in range(128):
         cluster.request_active(resource=resource, subject=principal("dev2"), actions=["connect"])
 
@@ -396,7 +397,8 @@ role.write = orders_write
 
     @starts_own_provisioner
     def test_G5_a_locked_provisioner_removes_its_roles_and_a_replaced_one_keeps_them(self):
-        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))  # the exposure would match other tests' locks
+        # Use a separate cluster, because this test's exposure would make other tests' locks fail.
+        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
         replaced = self.start_provisioner("locked")
         self.addCleanup(replaced.stop)
         self.grant()
@@ -513,7 +515,7 @@ role.write = orders_write
 
     @starts_own_provisioner
     def test_access_that_persists_without_a_connection_is_reported(self):
-        """dev1 owns a schema."""
+        """The database user dev1 owns a schema, so objects that it creates can outlast its connection."""
         self.server.sql("CREATE SCHEMA dev1 AUTHORIZATION dev1; GRANT CONNECT ON DATABASE orders TO dev1; CREATE TABLE ledger (id INT); ALTER TABLE ledger OWNER TO orders_write; "
                         "CREATE TABLE notes (id INT); GRANT ALL ON notes TO orders_write", "orders")
         self.provisioner = self.start_provisioner("leftovers", "account.dev1 = user:dev1")

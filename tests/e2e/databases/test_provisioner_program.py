@@ -78,7 +78,7 @@ class ScanByAProgram(unittest.TestCase):
             scans = self.provisioner.log().count("left by earlier processes")
             self.provisioner.path.write_text(text)
             self.provisioner.start().wait_settled(scans + 1)
-            # A confirmation follows the report of the scan.
+            # Wait for a revocation, because the provisioner confirms it only after reporting its scan.
             self.cluster.lapse("operator", "revoke", self.cluster.request_active(subject=principal("dev2"), actions=["connect"]).id, "--reason", "over")
             eventually("the scan has no termination in progress", lambda: "SESSION" not in exposures(self.cluster, self.resource), pause_s=0.2)
             self.assertEqual(self.provisioner.stop(), 0)
@@ -91,7 +91,7 @@ class ScanByAProgram(unittest.TestCase):
         self.assertEqual(list(self.sessions.iterdir()), [])
 
     def test_G5_a_scan_does_not_resolve_an_exposure_whose_grants_may_have_been_dropped(self):
-        """The sessions that a truncated report omits may be older than the retention of their grants."""
+        """A truncated exposure report omits sessions, and the cluster may already have deleted the grants of those sessions."""
         grants = [self.cluster.request_active(subject=f"user:member{i}", actions=["read"]) for i in range(50)]
         eventually("every subject has a session", lambda: len(list(self.sessions.iterdir())) == len(grants))
         (self.cluster.dir / "broken").touch()

@@ -200,7 +200,7 @@ class ProxyTest(ProxyCase):
         eventually("the statement is running", lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active")
         self.proxy.send(signal.SIGSTOP)
         try:
-            # The outcome is not enforced, because the watchdog might be paused too.
+            # The revocation does not report success, because the paused proxy cannot confirm and its watchdog might be paused too.
             self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=7)
             self.ended(session)
         finally:
@@ -307,7 +307,8 @@ class ProxyTest(ProxyCase):
         for setting in ("search_path = evil", "statement_timeout = 1", "idle_session_timeout = 1", "default_transaction_read_only = on",
                         "local_preload_libraries = 'none'", "plpgsql.extra_errors = 'all'"):
             with self.subTest(setting):
-                session.ask("do $$begin end$$; set default_transaction_read_only = off")  # Some of the settings cannot be changed without this.
+                # Leave read-only mode, which an earlier setting may have enabled and which blocks ALTER ROLE.
+                session.ask("do $$begin end$$; set default_transaction_read_only = off")
                 self.assertEqual(session.ask(f"alter role current_user set {setting}; alter role current_user in database postgres set {setting}"), "")
                 name = setting.split()[0]
                 shown = self.proxy.psql("read", f"do $$begin perform pg_sleep(0.01); end$$; show {name}")

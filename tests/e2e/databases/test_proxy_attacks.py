@@ -129,7 +129,7 @@ class AttackTest(ProxyCase):
         eventually("dev2 can connect", lambda: subprocess.run(["psql", "-XAtqc", "select 'by dev2'", conninfo], capture_output=True, text=True,
                                                         env=stolen).returncode == 0)
         working = [subprocess.Popen(["psql", "-XAtqc", "select pg_sleep(600)", conninfo], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                                    stderr=subprocess.PIPE, text=True, env=stolen) for _ in range(20)]  # The count reaches person-connections-max.
+                                    stderr=subprocess.PIPE, text=True, env=stolen) for _ in range(20)]  # 20 is the limit person-connections-max.
         eventually("dev2 has reached the connection limit", lambda: self.server.sql(
             "select count(*) from pg_stat_activity where usename = 'orders_read' and query = 'select pg_sleep(600)'") == "20")
         self.assertEqual(self.proxy.psql("read", "select 'by dev1'").stdout, "by dev1\n")
@@ -236,7 +236,8 @@ class AttackTest(ProxyCase):
             self.assertEqual(self.log_in_at_once(*8 * ["read"]), 8 * [True])
 
     def test_open_transaction_blocks_no_other_login(self):
-        """The transaction either locks the role's settings, or a role setting would make the next session wait for it to finish."""
+        """An open transaction could block another login in two ways: it locks the role's settings, or a role setting makes the next session wait
+        for the transaction."""
         self.grant("read", "write")
         self.session()
         waits = "set default_transaction_isolation = serializable; {0} set default_transaction_read_only = on; {0} set default_transaction_deferrable = on"

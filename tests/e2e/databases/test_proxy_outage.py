@@ -30,7 +30,7 @@ class OutageTest(ProxyCase):
         eventually("the proxy has a lease", lambda: "NO_GRANT" in self.proxy.psql("read", "select 1").stderr)
 
     def try_session(self, user):
-        """Returns None if the proxy rejects the connection, which a busy machine can cause through the short lease."""
+        """Returns a session, or None if the proxy rejects the connection. On a busy machine, the short lease can expire and cause a rejection."""
         with contextlib.suppress(AssertionError, BrokenPipeError):
             return self.enterContext(Session(self.proxy, user, "orders"))
 
@@ -81,7 +81,7 @@ class OutageTest(ProxyCase):
         session = self.session("write")
         session.ask("begin; update orders set state = 'before' where id = 1")
         with self.frozen():
-            time.sleep(LEASE_MS / 1000 + 1)  # The watchdog must not act at the end of the lease.
+            time.sleep(LEASE_MS / 1000 + 1)  # The proxy's watchdog must not terminate the session when the lease expires.
         self.session("write")
         with self.without_quorum():
             eventually("the proxy rejects a new connection", lambda: "(STALE)" in self.proxy.psql("write", "select 1").stderr)
@@ -131,7 +131,8 @@ class OutageTest(ProxyCase):
                 session = self.session()
                 with outage():
                     self.ended(session)
-                if outage == self.without_quorum:  # The watchdog of a frozen proxy may have missed the last renewal, and act first.
+                # Skip the message for a frozen proxy, whose watchdog may have missed the last renewal and terminated the session first.
+                if outage == self.without_quorum:
                     self.assert_told(session, LOST_CONTACT)
 
     def test_a_proxy_that_was_locked_during_a_partition_terminates_its_sessions_when_it_returns(self):

@@ -227,7 +227,8 @@ balance roundrobin
         self.assertEqual(self.prepared_leftovers(), ("0", "0"))
 
     def test_prepared_transaction_is_rolled_back_despite_hostile_role_settings(self):
-        """The settings would make a login fail, wait for the prepared transaction itself, or wait for a standby that no longer exists."""
+        """If the role's settings applied to the proxy's rollback, it would fail to log in, wait for the prepared transaction itself, or wait for a
+        standby that no longer exists."""
         def set_standby(name):
             self.server.sql(f"alter system set synchronous_standby_names = '{name}'")
             self.server.reload()

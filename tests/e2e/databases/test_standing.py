@@ -146,7 +146,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 
         self.sql(PLANTED)
         before = self.sql(CATALOGS)
-        self.wait_for_findings(FOUND)  # dev1 can connect only through the role from Lapse, so the login is not a finding.
+        self.wait_for_findings(FOUND)  # dev1 can connect only through the role that Lapse granted, so the login is not a finding.
         output, code = self.point.check(standing=True)
         self.assertEqual(self.sql(CATALOGS), before, "the scan must not remove anything")
         self.assertRegex(output, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
@@ -325,7 +325,7 @@ class OnMariadb(WithAPoint):
                         "membership frozen may log in as app@% by PROXY", "privilege lapse_provisioner SELECT on table orders.orders"))})
         self.assertEqual(server.sql(catalogs), before, "the scan must not remove anything")
 
-        # The `expected` setting does not cover these findings.
+        # The findings below are reported even for an account that the `expected` setting lists.
         found = {line for line in lines(self.resource) if "PROXY" not in line}
         server.sql("REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost")
         found |= {"superuser dba has SUPER", *(f"superuser app {what} (from host %)" for what in (

@@ -65,7 +65,7 @@ class TutorialTest(unittest.TestCase):
         reader.commands = [*documents.commands(first), *reader.commands]
         (reader.work / "pki").symlink_to(reader.dir / "cluster" / "pki")
         for name in "lapse", "lapse-proxy":
-            shutil.copy(BUILD / "client" / name, "/usr/local/bin")  # The user lapse-proxy can execute them there.
+            shutil.copy(BUILD / "client" / name, "/usr/local/bin")  # Copy the programs to a directory where the user lapse-proxy can execute them.
         for name in ("operator", "dev1"):
             reader.shell(name, f"lapse profile add {name} --endpoints localhost:7400 --ca pki/ca.pem --cert pki/{name}.pem --key pki/{name}.key")
         reader.shell("operator", "lapse cluster roles set user:operator operator approver")

@@ -127,7 +127,8 @@ class Apply(unittest.TestCase):
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "roles of user:same: changed since it was read"):
             self.call("Changes", "Apply", request_id="late", changes={"reason": "late", "items": [item]})
         self.set_roles("user:same", "requester")
-        item["expected_roles"]["owner"] = "user:invented"  # The cluster never compares this owner, so the false value would reach the audit log.
+        # Must be rejected: the cluster does not compare this owner, so the false value would reach the audit log.
+        item["expected_roles"]["owner"] = "user:invented"
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "an owner only with"):
             self.call("Changes", "Apply", request_id="invented", changes={"reason": "late", "items": [item]})
         self.set_roles("user:other", "requester")

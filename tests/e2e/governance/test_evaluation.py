@@ -126,7 +126,7 @@ class WithAgent(unittest.TestCase):
         self.assertIn("permitted", logs)
         self.assertNotIn(token, logs)
 
-    # --- histories
+    # --- Restored clusters
 
     def kept(self):
         file = self.state / "history.json"

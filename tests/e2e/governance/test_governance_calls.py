@@ -70,8 +70,8 @@ class Calls(unittest.TestCase):
         return int(time.time() * 1000) + hours * 3_600_000
 
     def changes(self, name):
-        """Returns every kind of change, in an order in which each succeeds. An entry has the service, the method, its fields, and fields with
-        different content."""
+        """Returns every kind of change, in an order in which each succeeds. An entry has the service, the method, the request's fields, and a
+        variant of those fields with different content."""
         eligibility = {"name": name, "member": "user:somebody", "resources": ["db/*"], "reason": "on call", "expires_ms": self.later_ms(2)}
         campaign = {"name": name, "due_ms": self.later_ms(1), "reason": "the quarter"}
         lock = {"kind": self.objects.LOCK_RESOURCE, "target": f"web/{name}", "reason": "incident"}

@@ -45,7 +45,7 @@ class Locks(unittest.TestCase):
     def test_a_locked_subject_is_denied_on_every_node_until_it_is_lifted(self):
         grant = self.cluster.request_active()
         self.assertEqual(self.verdicts(), {"ALLOWS"})
-        # The lock uses the subject's other name.
+        # The lock names the subject as user:dev1, and must also cover the subject's SPIFFE ID.
         self.lapse("operator", "lock", "subject", "user:dev1", "--reason", "laptop stolen")
         self.assertEqual(self.verdicts(), {"LOCKED"})
         self.assertEqual(self.lapse("oncall", "check", DEV1, "db/prod/orders", "read", code=None).returncode, DENIED)

@@ -65,7 +65,7 @@ class Policies(unittest.TestCase):
         return name
 
     def apply(self, text, *args):
-        """Returns the version."""
+        """Applies the policy and returns its version."""
         return self.json("policy", "apply", self.write("applied.yaml", text), *args)[0]["version"]
 
     def ask(self, node=None, user="dev1", **fields):
@@ -247,7 +247,7 @@ tests:
         output = self.lapse("policy", "test", red, policy, code=1).stdout
         self.assertIn("red.yaml:4: FAILED: too long: should be allowed, but is refused: ", output)
         self.assertIn("1 passed, 1 failed", output)
-        # The cluster returns the same messages.
+        # The cluster rejects the request with the same message as the offline policy test.
         self.apply(DATABASES)
         refusal = re.search(r"but is refused: (.*)", output).group(1)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, refusal):

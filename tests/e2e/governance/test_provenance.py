@@ -15,7 +15,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import Cluster, grpc, messages, principal
 
 DEV1, DEV2 = principal("dev1"), principal("dev2")
-MANY = int(os.environ.get("LAPSE_PROVENANCE_GRANTS", "3000"))  # This is more grants than one slice of a bulk revocation handles.
+MANY = int(os.environ.get("LAPSE_PROVENANCE_GRANTS", "3000"))  # The default is more grants than a bulk revocation processes in one step.
 
 
 class Provenance(unittest.TestCase):

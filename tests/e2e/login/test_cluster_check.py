@@ -7,7 +7,7 @@ import shutil
 import signal
 import unittest
 
-from login_cluster import Issuer, LoginCluster  # First, because it sets the module path.
+from login_cluster import Issuer, LoginCluster  # Import this module first, because it sets the module path.
 from harness import BUILD, FAKETIME, LAPSE, LAPSED, Cluster, eventually, free_ports, long_run_only, run
 
 
@@ -134,7 +134,7 @@ class Check(unittest.TestCase):
         self.wait_for_findings(1, [f"failed node {one.endpoint}: .*cannot perform a quorum read", f"failed node {two.endpoint}: .* -- The port is open",
                             "failed voters : 0 of 3"], "--endpoints", f"{one.endpoint},{two.endpoint}")
 
-    @long_run_only  # It starts a second cluster.
+    @long_run_only  # This case starts a second cluster, which is slow.
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
     def test_another_cluster_an_old_backup_a_full_disk_and_an_upgrade_that_is_not_finished(self):
         other = Cluster(nodes=1, name="other")

@@ -13,7 +13,7 @@ import unittest
 import urllib.parse
 import urllib.request
 
-from login_cluster import Issuer, LoginCluster  # First, because it sets the module path.
+from login_cluster import Issuer, LoginCluster  # Import this module first, because it sets the module path.
 
 from harness import LAPSE, eventually, free_ports
 from proxies import Process, shipped, write_nginx

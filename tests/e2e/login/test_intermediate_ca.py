@@ -106,7 +106,7 @@ class IntermediateCa(unittest.TestCase):
         self.cluster.said("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/proxy1", "enforcer", "--yes")
         proxy = Proxy(self).start()
         self.addCleanup(proxy.stop)
-        trusted = self.cluster.dir / "libpq-ca.pem"  # As in docs/operations/intermediate-ca.md.
+        trusted = self.cluster.dir / "libpq-ca.pem"  # Create libpq's CA file as docs/operations/intermediate-ca.md describes.
         run("openssl", "x509", "-in", self.cluster.pki.dir / "ca.pem", "-addtrust", "serverAuth", "-out", trusted)
 
         def psql(name):

@@ -282,7 +282,8 @@ class Issuers(unittest.TestCase):
             self.check(renew(), "silent", "FAILED_PRECONDITION", "client-secret-file")
 
     def test_issuer_misconfiguration_ends_no_login(self):
-        """Covers faults in the issuer's clock, its keys and the issuer document. Claims that users choose themselves are treated differently."""
+        """Covers faults in the issuer's clock, its keys and the issuer document. Unlike invalid claims that a user has chosen, these faults must
+        not end a login."""
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
 

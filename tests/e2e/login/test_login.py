@@ -15,7 +15,7 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from login_cluster import Issuer, LoginCluster, Person, alone  # First, because it sets the module path.
+from login_cluster import Issuer, LoginCluster, Person, alone  # Import this module first, because it sets the module path.
 
 import documents
 from harness import DOMAIN, FAKETIME, LAPSE, LAPSED, WAIT_TIMEOUT_S, ROOT, eventually, free_ports, grpc, load_tests, message, messages, run, services  # noqa: F401
@@ -147,7 +147,7 @@ rules:
         self.addCleanup(setattr, self.cluster, "browser", self.cluster.browser)
         self.cluster.browser = browser
         dev = self.person("dev20")
-        self.person("other-account")  # The provider's login page authenticates this account for now.
+        self.person("other-account")  # Until the test changes it, the provider's login page authenticates this account.
         with ThreadPoolExecutor() as threads:
             said = threads.submit(dev.log_in, "--issuer", "corp", timeout=WAIT_TIMEOUT_S)
             opened = run("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "/usr/bin/python3", "-c", THIEF, timeout=WAIT_TIMEOUT_S).stdout
@@ -178,7 +178,7 @@ rules:
         self.assertIn("may not APPROVE", dba.lapse("approve", grant, code=REFUSED))
 
     def test_group_removal_takes_effect_at_certificate_expiry_without_a_renewal(self):
-        """The user keeps a connection open with a custom client."""
+        """The user keeps a connection open with a custom client, and never renews the certificate."""
         dev = self.person("dev11")
         dev.log_in("--issuer", "corp")
         grant = dev.lapse(*REQUEST).strip()
@@ -349,7 +349,7 @@ rules:
         self.assertIn("already in use", newcomer.log_in("--issuer", "corp", code=REFUSED))
 
     def test_name_with_roles_is_unclaimed_until_an_operator_assigns_it(self):
-        """This applies whatever name a user chooses at the provider."""
+        """No user can claim a name that has roles by choosing that name at the provider."""
         said = self.cluster.said
         for member, role in ("user:boss", "operator"), ("user:lead-*", "approver"):
             said("operator", "cluster", "roles", "set", member, role, "--yes")

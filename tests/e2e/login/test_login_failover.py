@@ -15,7 +15,7 @@ import unittest
 
 import grpc
 
-from login_cluster import Issuer, LoginCluster, Person  # First, because it sets the module path.
+from login_cluster import Issuer, LoginCluster, Person  # Import this module first, because it sets the module path.
 
 from harness import DOMAIN, LAPSE, WAIT_TIMEOUT_S, eventually, free_ports
 from proxies import Process
@@ -210,7 +210,8 @@ class Failover(unittest.TestCase):
         self.assertIn("user:dev1", renew(self.dev))
         self.restart_victim()
 
-        # If the provider rejects it, no certificate is issued, the login is not terminated, and the token is not presented again.
+        # If the provider rejects the reused refresh token, no certificate is issued, the login is not terminated, and the token is not presented
+        # again.
         certificate = login_file(self.dev, "certificate.pem").read_text()
         self.issuer.meanwhile = self.kill_calling_node
         self.assertIn("after a renewal was interrupted; log in again", renew(self.dev, code=EXIT_UNAUTHENTICATED))

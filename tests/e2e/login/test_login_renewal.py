@@ -4,7 +4,7 @@
 import shutil
 import unittest
 
-from login_cluster import Issuer, LoginCluster, Person  # First, because it sets the module path.
+from login_cluster import Issuer, LoginCluster, Person  # Import this module first, because it sets the module path.
 
 import documents
 from harness import DOMAIN, LAPSE, eventually, run

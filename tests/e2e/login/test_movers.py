@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Tests movers. When a user leaves a group at the provider, a real enforcement point closes the user's connection. When many users leave, an
-operator must confirm first."""
+operator must confirm the revocations first."""
 
 import json
 import signal
@@ -9,7 +9,7 @@ import ssl
 import sys
 import unittest
 
-from login_cluster import Issuer, LoginCluster, Person  # First, because it sets the module path.
+from login_cluster import Issuer, LoginCluster, Person  # Import this module first, because it sets the module path.
 
 import documents
 from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, eventually, free_ports, run

@@ -27,7 +27,7 @@ from harness import BUILD, WAIT_TIMEOUT_S, ROOT, eventually, free_ports  # noqa:
 PACKAGES = [f"@modelcontextprotocol/{name}" for name in ("client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3")] + ["zod@4", "undici@6"]
 # The clients are SDK release 1, release 2 with its default (old) protocol version, and release 2 with protocol version 2026-07-28.
 CLIENTS = "1.x", "old", "new"
-NODE_FLAGS = []  # A test may add flags before it starts any process.
+NODE_FLAGS = []  # Options for Node.js. A test may add options before it starts any process.
 FOR_NODE_18 = ["--experimental-global-webcrypto", "--import", "data:text/javascript," + "".join(
     f"Object.defineProperty(Array.prototype, '{new}', {{value(...a) {{ return [...this].{old}(...a); }}}});" for new, old in (("toReversed", "reverse"), ("toSorted", "sort")))]
 
@@ -68,8 +68,8 @@ def is_alive(pid):
 
 
 class Server:
-    """As a context manager, runs one MCP server process that serves HTTP. Otherwise, only reads the journal of the processes that `command`
-    starts."""
+    """As a context manager, runs one MCP server process that serves HTTP. Otherwise, only reads the journal (the event log that the test server
+    writes) of the processes that `command` starts."""
 
     def __init__(self, directory, name="server"):
         self.journal = pathlib.Path(directory) / f"{name}.journal"
@@ -110,7 +110,7 @@ class Server:
 
 
 class McpError(Exception):
-    """An exception that the official client threw. A result with isError does not raise it."""
+    """An exception that the official client threw. A tool result with isError set does not cause this exception."""
 
     def __init__(self, message, code):
         super().__init__(message)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse mcp -- COMMAND` and the verdict of each tool call. The server's journal and the process table show whether a call has ended."""
+"""Tests `lapse mcp -- COMMAND` and the recorded outcome of each tool call. The server's journal and the process table show whether a call has
+ended."""
 
 import contextlib
 import json
@@ -133,7 +134,7 @@ class Command(unittest.TestCase):
                 self.prepare(how.name.lower(), lease_ms=3000)
                 gateway, _ = self.start()
 
-                def runs():  # A busy machine may cause the short lease to reject a call.
+                def runs():  # On a busy machine, the short lease may expire, and the gateway then rejects the call.
                     self.say("tools/call", name="stubborn", arguments={})
                     return any(is_alive(each["pid"]) for each in self.server.events("began"))
                 eventually("a call runs", runs, pause_s=0.5)
@@ -142,11 +143,11 @@ class Command(unittest.TestCase):
                 eventually("the supervisor has terminated the server", lambda: not self.alive())
 
     def start_kept_call(self, name, tool, point=""):
-        """Returns a gateway that keeps its calls without a lease, and has one call in progress."""
+        """Returns a gateway that lets tool calls continue after its lease expires, and that has one call in progress."""
         self.prepare(name, lease_ms=2000, point=f"terminate-when-stale = no\n{point}")
         gateway, _ = self.start()
 
-        def runs():  # A busy machine may cause the short lease to reject a call.
+        def runs():  # On a busy machine, the short lease may expire, and the gateway then rejects the call.
             self.say("tools/call", name=tool, arguments={"tag": name})
             return self.server.events("began")
         eventually("a call runs", runs, pause_s=1)
@@ -157,7 +158,7 @@ class Command(unittest.TestCase):
         cluster.nodes[0].pause()
         self.addCleanup(cluster.nodes[0].resume)
         gateway.send_signal(signal.SIGSTOP)
-        time.sleep(4.5)  # The supervisor must not act after the lease and LIMIT_MCP_STOP_MS.
+        time.sleep(4.5)  # Longer than the lease plus LIMIT_MCP_STOP_MS. The supervisor must still not kill the server.
         gateway.send_signal(signal.SIGCONT)
         self.say("ping")
         self.assertIn("STALE", next(line for line in gateway.stdout if b'"ping"' in line).decode())
@@ -229,7 +230,8 @@ class Command(unittest.TestCase):
         gateway, supervisors = self.start_stubborn_call()
         self.command = self.command[self.command.index(LAPSE):]
         server = self.server.events("began")[0]["pid"]
-        self.addCleanup(os.close, os.open(f"/proc/{server}/fd/0", os.O_WRONLY))  # Keeps the server's input open, because the server would exit at its end.
+        # Keeps the server's input open, because the server would exit at end of file.
+        self.addCleanup(os.close, os.open(f"/proc/{server}/fd/0", os.O_WRONLY))
         for how in signal.SIGSTOP, signal.SIGKILL:
             for pid in *supervisors, gateway.pid:
                 kill(pid, how)
@@ -248,7 +250,7 @@ class Command(unittest.TestCase):
         eventually("the successor resolves the exposure", lambda: not cluster.exposures("three-1"))
 
     def enter_new_cgroup(self):
-        """Makes self.command run in a cgroup of its own, as in a unit. Returns None where this user cannot create one."""
+        """Makes self.command run in a cgroup of its own, as in a systemd unit. Returns None where this user cannot create one."""
         own = pathlib.Path("/proc/self/cgroup").read_text().rpartition("0::/")[2].strip()
         for root in pathlib.Path("/sys/fs/cgroup"), pathlib.Path("/sys/fs/cgroup/unified"):
             if (root / "cgroup.controllers").exists() and os.access(root / own, os.W_OK):
@@ -418,7 +420,8 @@ class Url(unittest.TestCase):
 
             task = request("mcp/elsewhere/*")  # This grant is outside the gateway's scope.
             call_and_complete(request("mcp/later/stubborn", "--task-id", task), "task")
-            cluster.lapse("operator", "revoke", task, "--until", "committed")  # The task's scope includes gateways that other tests have killed.
+            # Do not wait for confirmations, because the task's scope includes gateways that other tests have killed.
+            cluster.lapse("operator", "revoke", task, "--until", "committed")
             receipt = eventually("the gateway has confirmed", lambda: re.search(
                 rf"mcp-later +(ENFORCED|RECEIVED +\S.*{ASKED})", cluster.lapse("operator", "barrier", task, code=None).stdout))
             self.assertIn(ASKED, receipt[1])
@@ -431,7 +434,7 @@ class Url(unittest.TestCase):
             cluster.nodes[0].start()
             cluster.wait_ready()
             cluster.lapse("dev1", "revoke", grant, "--until", "committed")
-            for _ in range(80):  # Each iteration emits three events, which overflows the ring of 200.
+            for _ in range(80):  # Each iteration emits three events, which overflows the node's buffer of 200 events.
                 cluster.request_active(resource="noise/x")
         finally:
             self.gateway.process.send_signal(signal.SIGCONT)

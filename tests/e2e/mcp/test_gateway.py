@@ -121,7 +121,7 @@ class Ending(unittest.TestCase):
             raw, tag = Raw(gateways[kind], token).initialize(), f"behind-{kind}"
             first = raw.begin(call_of(raw, "slow", tag=tag))
             server.wait("began", tag=tag)
-            # This gives one call its verdict before the revocation.
+            # Cancel the first call, so that its outcome is recorded before the revocation.
             raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": 1}})
             eventually("the call has ended", lambda: gateways[kind].metric("lapse_mcp_calls") == 0)
             server.process.send_signal(signal.SIGSTOP)
@@ -137,7 +137,7 @@ class Ending(unittest.TestCase):
             returned = time.monotonic()
             wake.join()
             self.assertEqual(Raw(gateways[kind], gateways[kind].token()[1]).initialize().request("ping").result, {})
-            if returned - requested < 5:  # Otherwise the gateway has timed out, which can happen on a busy machine.
+            if returned - requested < 5:  # A slower revocation means that the gateway timed out, which can happen on a busy machine.
                 self.assertEqual([each for each in server.events("began", tag=tag) if each["at"] > returned], [])
             eventually("all started calls are cancelled", lambda: len(server.events("ended", tag=tag)) == len(server.events("began", tag=tag)))
             for call in calls:
@@ -324,7 +324,7 @@ class Limits(unittest.TestCase):
             self.assertEqual([text_of(Raw.finish(call).result) for call in calls], ["done greedy"] * 2)
 
     def test_client_that_pipelines_requests_is_disconnected(self):
-        """Otherwise the client could fill the gateway's memory with short responses, which count against no limit."""
+        """If it were not disconnected, the client could fill the gateway's memory with short responses, which count against no limit."""
         gateway = gateways["plain"]
         raw = Raw(gateway, gateway.token()[1])
         with contextlib.closing(raw.begin(call_of(raw, "large", bytes=12_000_000))) as connection:
@@ -348,7 +348,7 @@ class Limits(unittest.TestCase):
         finally:
             cluster.nodes[0].resume()
         self.assertEqual(text_of(raw.post(call_of(raw, "echo", tag="x")).result), "x")
-        # The limit includes the calls that the workers had already started.
+        # The bound allows for the calls that the gateway's worker threads had already started.
         self.assertLessEqual(cluster.grants("dev1", "Get", grant_id=grant).grant.uses, 2 + 8)
 
     def test_unfinished_uploads_count_against_their_agent(self):

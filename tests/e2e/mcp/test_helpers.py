@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Revokes a task with 50 helpers and 200 tool calls in progress, right after the cluster's leader is killed.
+"""Revokes a task with 50 helper AI agents and 200 tool calls in progress, right after the cluster's leader is killed.
 
 The clients and servers are the official ones, with old and new protocol versions. The servers' journal and the process table show which calls
 started and ended."""

@@ -37,7 +37,7 @@ def request(user, resource, action, *flags, code=0):
 
 
 class Member:
-    """An AI agent or a helper with a token. An agent's grant starts its task."""
+    """An AI agent, or one of its helper agents, with a token. The main agent's grant starts the task."""
 
     def __init__(self, user):
         self.grant = request(user, "mcp/db/*", "connect")

@@ -99,7 +99,7 @@ class Queue(Pages):
         oncall.sees("Request", "The request covers everything below db/prod/")
 
     def test_no_click_or_key_decides_an_unintended_request(self):
-        """Requests are decided and added while the pointer or the focus does not move."""
+        """Other users decide and add requests, so the list changes under a pointer or keyboard focus that does not move."""
         cluster = self.cluster_of(1)
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["approver"]})
         grants = {name: self.asks(cluster, name) for name in "abcdef"}

@@ -106,7 +106,8 @@ class Outages(Pages):
         silent.acknowledges = False
         cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="laptop stolen")
         operator.go(f"revoke/{grant.id}")
-        operator.sees("1 of 2 enforcement points confirmed, 1 timed out", "Access has ended everywhere in")  # No session can continue without edge-2.
+        # The sessions of edge-2 cannot continue without that point.
+        operator.sees("1 of 2 enforcement points confirmed, 1 timed out", "Access has ended everywhere in")
         self.assertEqual({(text or "edge-1").split()[0] for text in operator.browser.execute_script(GREEN)}, {"edge-1"})
         self.nothing_serious(operator, "timed out")
         eventually("the evidence also shows the expired lease", lambda: "1 of 2 confirmed, 1 with an expired lease" in cluster.lapse("auditor", "evidence", grant.id, code=None).stdout)

@@ -393,7 +393,7 @@ class Access(Pages):
             button.click()
 
     def test_no_click_revokes_an_unintended_grant(self):
-        """Grants end and begin while the pointer does not move."""
+        """Grants end and begin, so the list changes under a pointer that does not move."""
         cluster = self.cluster_of(1)
         grants = {name: cluster.request_active(resource=f"db/prod/{name}").id for name in "acf"}
         operator = self.visitor(cluster, "operator")
@@ -543,7 +543,7 @@ class BehindNginx(Accessible):
         with Visitor("dev5") as dev:
             dev.browser.get(self.url)
             self.log_in(dev, "dev5")
-            dev.sees("My access", "dev5")  # A name that has roles is never assigned automatically.
+            dev.sees("My access", "dev5")  # Log in before assigning roles, because a login cannot claim a name that has roles.
             self.cluster.said("operator", "cluster", "roles", "set", "user:dev5", "requester", "operator", "--yes")
             grant = self.cluster.grants("operator", "Request", subject="user:dev5", resource="db/prod/orders", actions=["read"], justification="x", duration_ms=60000).grant
             before = self.changes()
@@ -556,7 +556,7 @@ class BehindNginx(Accessible):
     def changes(self):
         """Returns the number of changes, excluding logins and certificate renewals."""
         logins = messages("grant").EVENT_LOGGED_IN, messages("grant").EVENT_LOGIN_RENEWED
-        types = sorted(set(messages("grant").EventType.values()) - {0, *logins})  # There are more types than one filter accepts.
+        types = sorted(set(messages("grant").EventType.values()) - {0, *logins})  # One filter cannot hold all types, so use two queries.
         return sum(len(self.cluster.call("operator", "Audit", "Query", filter={"types": half}, page_size=1000).records) for half in (types[::2], types[1::2]))
 
     def test_typed_input_is_hidden_from_the_next_user_of_the_tab(self):

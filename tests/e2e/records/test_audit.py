@@ -15,7 +15,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from harness import LAPSED, WAIT_TIMEOUT_S, Cluster, Node, eventually, free_ports, generated, grpc, load_tests, messages, principal, refused, run  # noqa: F401
 
-LOG_KEEPS = 8192  # The number of log entries kept before a snapshot, for lagging nodes.
+LOG_KEEPS = 8192  # The number of log entries that a node keeps behind its latest snapshot, so that lagging nodes can catch up.
 QUERY = "SELECT revision, epoch, time_ms, type, actor, grant_id, subject, resource, event, hash FROM records ORDER BY revision"
 
 

@@ -150,7 +150,7 @@ class Use(unittest.TestCase):
         self.visit(agent, "/first", 300)
         self.assertEqual(fetch(agent.site, "/first", user("dev2"))[0], 403)
         eventually("the uses are recorded while the grant is active", lambda: self.times_used(first) >= 300)
-        self.visit(agent, "/first", 50)  # The grant is now busy, so each thread counts its uses in a separate cell.
+        self.visit(agent, "/first", 50)  # The grant is now heavily used, so each thread of the agent has its own use counter.
 
         self.visit(agent, "/revoked", 7)
         self.cluster.grants("operator", "Revoke", grant_id=revoked, reason="enough", wait=1)
@@ -212,7 +212,7 @@ class Use(unittest.TestCase):
         export, keys = self.dir / "audit.jsonl", self.dir / "keys.json"
 
         def is_proven():
-            self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "requester")  # Creates a later record.
+            self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "requester")  # Adds a later record to the audit log.
             keys.write_text(self.cluster.said("auditor", "audit", "keys"))
             export.write_text(self.cluster.said("auditor", "audit", "export"))
             return self.use(planted, "auditor", "--export", export, "--keys", keys)["summary"] == "never used"
@@ -299,11 +299,11 @@ class Use(unittest.TestCase):
         tls.check_hostname = False
         tls.load_cert_chain(certificate, key)
         tls.set_alpn_protocols(["h2"])
-        with tls.wrap_socket(socket.create_connection((node.host, node.client_port))) as silent:  # the node waits for this client
+        with tls.wrap_socket(socket.create_connection((node.host, node.client_port))) as silent:  # This idle client delays the node's shutdown.
             silent.send(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
             silent.recv(1)
             node.process.send_signal(signal.SIGTERM)
-            with contextlib.suppress(grpc.RpcError):  # the node has stopped serving
+            with contextlib.suppress(grpc.RpcError):  # The call fails once the node has stopped serving.
                 while True:
                     permitted += self.check_as_enforcer(node, "batch/stop")
             node.wait_exit()

@@ -303,7 +303,7 @@ class Webhooks(unittest.TestCase):
         eventually("the chat has rejected three more attempts", lambda: len(refusals) >= refused + 3)
         self.busy = False
         eventually("all events are delivered", lambda: self.counted(cluster, "delivered") == len(grants))
-        # Checks the median, because a new leader has not received the rate limit yet.
+        # Check the median interval, because a new leader retries early until it has received the chat's rate limit.
         self.assertGreaterEqual(statistics.median(after - before for before, after in zip(refusals, refusals[1:])), 1.9)
         self.assertIn(f"{len(grants)} revocations. See", self.said("slack"))
         cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="nobody is left")

@@ -5,7 +5,7 @@ tests/e2e/scim/run_peer.sh runs this file."""
 import pathlib
 import unittest
 
-from senders import PROVIDERS, Entra, Issuer, ScimCluster  # First, because it sets the module path.
+from senders import PROVIDERS, Entra, Issuer, ScimCluster  # Import this module first, because it sets the module path.
 
 from harness import BUILD, eventually, free_ports
 from proxies import Process, fetch

@@ -12,7 +12,8 @@ import signal
 import sys
 import unittest
 
-from senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, Person, ScimCluster  # First, because it sets the module path.
+# Import this module first, because it sets the module path.
+from senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, Person, ScimCluster
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
 import documents  # noqa: E402
@@ -277,7 +278,7 @@ class Scim(unittest.TestCase):
         self.assertNotIn("members", okta.must("GET", "/Groups", filter='displayName eq "everybody"', excludedAttributes="members").body["Resources"][0])
         self.assertEqual(okta.must("GET", "/Groups", filter=f'id eq "{group}" and members eq "{min(users)}"', attributes="id").body["totalResults"], 1)
         self.assertEqual(okta.send("GET", "/Users", filter="userName is 7").body["scimType"], "invalidFilter")
-        for i in range(8192 // n + 1):  # Responses with this many members are produced one at a time.
+        for i in range(8192 // n + 1):  # A node produces only one response with more than 8192 group members at a time.
             okta.create_group(f"copy{i}", members=sorted(users))
         with concurrent.futures.ThreadPoolExecutor(3) as pool:
             for response in pool.map(lambda own: own.must("GET", "/Groups"), [okta.at() for _ in range(3)]):

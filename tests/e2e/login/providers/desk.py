@@ -44,7 +44,7 @@ class Desk(Person):
         return super().environment() | {"BROWSER": str(self.opener)}
 
     def advance_page(self, provider):
-        """Fills in the current page. Returns True on the last page."""
+        """Fills in the current page. Returns True once the provider has redirected the browser back to `lapse login`."""
         if self.browser.current_url.startswith("http://127.0.0.1:7404/"):
             return True
         with contextlib.suppress(WebDriverException):  # The page may still be rendering, or may just have been replaced.
