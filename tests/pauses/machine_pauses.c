@@ -1,12 +1,14 @@
-/* Notes when the machine stood still: machine-pauses [AT_LEAST_MS]
+/* Records pauses of the machine. Usage: machine-pauses [AT_LEAST_MS]
  *
- * On each processor a real-time thread sleeps for 10 ms, over and over. Load doesn't delay it, however much there is: it runs
- * before everything else. So when it wakes much too late, its processor didn't run at all: a hypervisor had no time for
- * it, or paused the machine. Each such time is a line on standard output, in seconds, and the processor:
+ * On each CPU, a real-time thread repeatedly sleeps for 10 ms. Load cannot delay that thread, because it has the
+ * highest priority. If it wakes at least AT_LEAST_MS late, the CPU was not running, for example because a hypervisor
+ * had descheduled it or paused the machine. Each pause is printed as one line, with its start and length in seconds and
+ * the CPU's number:
  *
  *    BEGIN LENGTH PROCESSOR        1797912755.288 0.731 1
  *
- * Runs until it is ended, or its parent has. Exit code 77: it isn't allowed real-time priority, so it can't tell. */
+ * The program runs until it is terminated or its parent exits. It exits with 77 if real-time priority is not
+ * permitted. */
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
@@ -21,13 +23,14 @@
 #include "base/clock.h"
 
 #define SLEEP_US 10000
-/* Hosts that ration processors take them from a busy machine for some 0.1 s, again and again: tests must bear that. */
+/* The default for the shortest pause that is reported. Hosts that ration CPU time often stop a busy machine for about
+ * 0.1 s, and tests must tolerate such short pauses. */
 #define AT_LEAST_MS 200
 #define CANT_TELL 77
 
 static int64_t at_least_us = AT_LEAST_MS * 1000;
 
-/* Its own writing is not measured: a disk may keep it waiting. */
+/* Prints the pauses of one CPU. The time spent printing is not measured, because a slow disk could delay the write. */
 static void *watch_processor(void *arg)
 {
     int processor = (int)(intptr_t)arg;
@@ -74,7 +77,8 @@ int main(int argc, char **argv)
             return CANT_TELL;
         }
     }
-    /* Memory that must come back from a disk would keep them waiting, too. Where that isn't allowed, little is lost. */
+    /* Lock the memory, because page faults would also delay the threads. A failure only makes the results less
+     * exact. */
     (void)mlockall(MCL_CURRENT | MCL_ONFAULT);
     for (;;)
         (void)pause();

@@ -38,7 +38,7 @@ struct attacker {
     uint64_t leader_id, index, index_term, write;
     struct {
         uint64_t incarnation, term, leader;
-    } followed[SIM_NODES_MAX]; /* The leader and term that a node's process certainly knows. */
+    } followed[SIM_NODES_MAX]; /* For each node, the leader and term that its process has certainly learned. */
 };
 
 void attacker_overhears(struct attacker *attacker, const struct sim_node *node, uint64_t from, struct slice frame)
@@ -137,9 +137,10 @@ static void restrict_message(const struct attacker *attacker, const struct sim_n
         envelope->leading = false;
     }
     if (target->status.state == REPLICA_LEADER) {
-        envelope->echo_life = 0; /* An echo would confirm that the sender was in this term at that time. */
+        /* Echoing the leader's timestamp would confirm that the sender was in this term at that time. */
+        envelope->echo_life = 0;
     }
-    /* A voter's claim about cluster time counts when a leader takes over. */
+    /* Send an honest time, because a new leader uses the cluster time that voters report. */
     if (!envelope->leading || envelope->term < target->status.term) {
         envelope->time_us = attacker->leader.time_us;
         envelope->time_era = attacker->leader.time_era;
@@ -174,7 +175,8 @@ static void pose_as_leader(const struct attacker *attacker, const struct attack_
     }
 }
 
-/* Simulates a Hello. Nodes accept a new node that a member lists, as long as that member is not removed. */
+/* Simulates a Hello message in which member `by` lists ACCOMPLICE. Nodes accept a new node that a member lists, as long
+ * as that member is not removed. */
 static void name_accomplice(struct sim_node *node, uint64_t by)
 {
     struct members members = {.n = 0};

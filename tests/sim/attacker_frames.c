@@ -1,4 +1,5 @@
-/* Generates frames that no correct node sends, using the cluster's terms, indexes, clocks and life numbers. */
+/* Generates frames that no correct node sends, using the cluster's terms, indexes, clocks and life numbers (which
+ * identify each run of a node's process). */
 #include "tests/sim/attacker_frames.h"
 
 #include <stdlib.h>
@@ -89,7 +90,8 @@ static void draw_command(struct sim *sim, const struct attack_target *target, st
     if (sim_chance(sim, 500000)) {
         command.type = COMMAND_SET_ROLES;
         command.set_roles.member = slice_str("user:thief");
-        command.set_roles.roles = ROLE_ALL & ~ROLE_PROBER; /* An older cluster rejects ROLE_PROBER. */
+        /* A cluster at an older feature level rejects ROLE_PROBER. */
+        command.set_roles.roles = ROLE_ALL & ~ROLE_PROBER;
     } else {
         command.type = COMMAND_REVOKE_MATCHING;
         command.revoke_matching.reason = slice_str("nobody asked for it");

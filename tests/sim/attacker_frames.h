@@ -15,7 +15,7 @@ struct attack_target {
     struct message_envelope leader; /* Envelope of the latest frame from a leader; zeroed before the first. */
     uint64_t index, index_term;     /* Position of an entry in the node's log. */
     struct slice configuration;     /* The configuration that the node has applied. */
-    uint64_t write;                 /* The node's number for a command that it has forwarded. */
+    uint64_t write;                 /* The sequence number of a command that the node has forwarded to the leader. */
 };
 
 /* Generates a frame of any type: plausible, contradictory, or from the future. Its slices point into `bytes`. */

@@ -59,7 +59,7 @@ static void undo_disk(void *arg, uint64_t tag)
     virtual_disk_set_capacity(node->disk, 0);
 }
 
-/* The tag is from * SIM_NODES_MAX + to. */
+/* Repairs a link that was cut. `tag` encodes the link as from * SIM_NODES_MAX + to. */
 static void undo_cut(void *arg, uint64_t tag)
 {
     struct sim *sim = arg;
@@ -131,7 +131,8 @@ static void undo_wall(void *arg, uint64_t tag)
     }
 }
 
-/* Returns whether the cluster has committed a time. Until then, it would start with whatever the wall clocks show. */
+/* Returns whether the leader has committed a cluster time. Before that, a wrong wall clock would determine the initial
+ * cluster time. */
 static bool has_begun(struct sim *sim)
 {
     const struct sim_node *leader = nodes_leader(sim);
@@ -278,7 +279,7 @@ static void inject_low_space(struct sim *sim)
     }
 }
 
-/* Flips a bit on a node's disk. It affects at most as many nodes as the cluster may lose. */
+/* Flips a bit on a node's disk, unless that would leave the intact nodes without a majority. */
 static void flip_disk_bit(struct sim *sim)
 {
     uint32_t rotten = 0, n_names = 0;
@@ -318,8 +319,8 @@ static void transfer_leadership(struct sim *sim)
     if (leader == NULL || leader->paused || leader->fatal) {
         return;
     }
-    /* A new leader cannot commit its first entry during a leadership transfer. That lasts for an election timeout,
-     * which is long between regions. */
+    /* Do not transfer before the leader is ready. It could not commit its first entry during the transfer, which can
+     * last for an election timeout, and that timeout is long between regions. */
     if (sim->distance_us != 0 && !replica_is_ready(leader->replica)) {
         return;
     }
@@ -336,7 +337,8 @@ static void handle_gone(void *arg, uint64_t id)
     }
 }
 
-/* Sends a few false hints that one node has exited, to some or all other nodes at about the same time. */
+/* Sends a few false notifications that one node's process has exited, to some or all other nodes at about the same
+ * time. */
 static void send_false_hints(struct sim *sim)
 {
     const struct sim_node *about = draw_victim(sim);

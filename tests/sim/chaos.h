@@ -6,7 +6,7 @@
 
 struct chaos *chaos_new(struct sim *sim);
 void chaos_free(struct chaos *chaos);
-/* Undoes all faults at once: links and disks recover, and processes run. Wall clocks are not corrected. */
+/* Undoes all faults at once: links and disks recover, processes run, and wall clocks are set again. */
 void chaos_heal(struct chaos *chaos);
 
 #endif

@@ -27,8 +27,8 @@
 struct client {
     struct clients *clients;
     uint32_t number;
-    struct sim_node *pinned; /* For a probe: the only node that it contacts. */
-    uint32_t probe_steps;    /* For a probe: number of remaining operations. */
+    struct sim_node *pinned; /* The only node that this client contacts, if clients_probe created it; otherwise NULL. */
+    uint32_t probe_steps;    /* Number of remaining operations of a client that clients_probe created. */
     struct workload_op op;
     uint32_t attempts;
     uint64_t attempt; /* Tag of the current attempt; responses and timeouts of older attempts are ignored. */
@@ -119,8 +119,8 @@ static bool is_retryable(enum lapse_code code)
     return code == LAPSE_UNKNOWN || code == LAPSE_UNAVAILABLE;
 }
 
-/* Returns whether the command was rejected because the disks are full (raft/replica/replica_space.c), which implies
- * nothing about an earlier attempt. The same code from the store is a final result. */
+/* Returns whether the command was rejected because the disks are full (raft/replica/replica_space.c). Such a rejection
+ * does not show whether an earlier attempt took effect. The same error code from the store is a final result. */
 static bool lacks_space(const struct lapse_error *error)
 {
     return error->code == LAPSE_RESOURCE_EXHAUSTED && strstr(error->message, "low on disk space") != NULL;
@@ -228,7 +228,8 @@ static void canonicalize_names(struct client *client, struct command *command, s
     command->domains_revision = own->revision;
 }
 
-/* Implements BREAK_REFUSAL. Returns true if the node's local store rejects the command, which then is the result. */
+/* Implements BREAK_REFUSAL. If the node's local store rejects the command, completes the operation with that rejection
+ * and returns true. */
 static bool refuse_here(struct client *client, const struct command *command)
 {
     struct sim *sim = client->clients->sim;

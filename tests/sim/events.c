@@ -25,7 +25,7 @@ void events_add(struct events *events, struct event event)
     events->heap[at] = event;
 }
 
-/* Puts `event` into the hole at the top. */
+/* Inserts `event` at the heap's empty root, and moves it down to its position. */
 static void sift_down(struct events *events, struct event event)
 {
     size_t at = 0;

@@ -104,7 +104,8 @@ static void add_governance(struct governance_counts *into, const struct governan
     memcpy(into, counters, sizeof(counters));
 }
 
-/* Chooses the seed's profile among the requested ones in turn, so that each gets its share. */
+/* Returns the profile for a seed. Consecutive seeds rotate through the requested profiles, so that each profile runs
+ * equally often. */
 static const struct profile *choose_profile(const struct settings *settings, uint64_t seed)
 {
     if (settings->profile != NULL) {

@@ -13,7 +13,7 @@
 
 struct link {
     uint64_t incarnation;  /* Incremented for each new connection. */
-    int64_t up_at_us;      /* The link is reconnecting until then. */
+    int64_t up_at_us;      /* Time at which the link has finished reconnecting. */
     int64_t last_us;       /* Delivery time of the latest frame, to preserve the order. */
     int64_t delay_us;      /* Current mean delay. */
     int64_t base_delay_us; /* Mean delay without faults. */

@@ -46,7 +46,8 @@ static void machine_boot(struct sim_node *node)
 {
     node->boot_origin_us = node->sim->now_us;
     node->has_clock = false;
-    /* A wrong clock stays wrong until it is set, and is not trusted for a minute. */
+    /* Start with a short uptime if the wall clock is wrong, because nodes distrust an unset clock for the first minute
+     * after boot. */
     node->boot_base_us = node->wall_is_wrong ? SIM_SECOND : sim_between(node->sim, SIM_SECOND, 1000 * SIM_SECOND);
 }
 
@@ -124,7 +125,8 @@ static void input_free(struct input *input)
     free(input);
 }
 
-/* Passes on the configuration from each peer's Hello, for a node that does not yet know that a sender is a member. */
+/* Gives the node the member list that each connected peer would send in its Hello message. The node needs it to accept
+ * frames from a member that it does not know yet. */
 static void receive_members(struct sim_node *node)
 {
     for (uint32_t i = 0; i < node->sim->n_nodes; i++) {
@@ -206,7 +208,8 @@ static void stop_failed(struct sim_node *node)
               node, node->incarnation);
 }
 
-/* The clock is not saved at each iteration, because a real process is also killed with an older state on disk. */
+/* Interval at which a node saves cluster time. It is not saved at each iteration, so that a killed process leaves an
+ * older state, as a real process does. */
 #define SAVE_CLOCK_US (100 * SIM_MILLISECOND)
 
 static void save_clock(struct sim_node *node)
@@ -422,7 +425,8 @@ static void process_new(struct sim_node *node)
                                       .election_timeout_ms = nodes_election_timeout_ms(sim),
                                       .snapshot_entries = sim->profile->snapshot_entries,
                                       .trailing_entries = sim->profile->trailing_entries,
-                                      /* Two of three nodes read entries from disk for lagging followers. */
+                                      /* Two of every three nodes keep few entries in memory, so they must read from
+                                       * disk for lagging followers. */
                                       .loaded_bytes = (uint64_t[]){0, 1, 2000}[node->id % 3],
                                       .disk_hangs_ms = DISK_HANGS_MS,
                                       .seed = prng_next(&sim->prng),

@@ -31,13 +31,14 @@ struct sim_node {
     uint32_t place;
     uint64_t id;
 
-    /* The machine's state. */
+    /* State of the machine, which outlives the process. */
     struct disk *disk;
     int64_t boot_origin_us; /* True time at which the boot clock showed `boot_base_us`. */
     int64_t boot_base_us;
     int32_t drift_ppm;
-    int64_t wall_offset_ms; /* Difference from the true time. */
-    bool wall_is_wrong;     /* Set from boot until NTP sets the clock; the kernel reports this. */
+    int64_t wall_offset_ms; /* The wall clock minus the true time. */
+    /* True from boot until NTP sets the wall clock. The kernel reports this state to the process. */
+    bool wall_is_wrong;
     uint32_t disk_slowness; /* Factor applied to the duration of every job. */
     bool disk_hangs;
     bool disk_low;    /* The process reports low disk space repeatedly. */
@@ -48,12 +49,12 @@ struct sim_node {
     bool has_clock;
     int64_t clock_saved_us;
 
-    struct log_position position; /* Last position that was reported to be on this disk. */
+    struct log_position position; /* Last log position that was reported as written to this disk. */
 
     bool rotten; /* A bit was flipped on the disk, so the node may refuse to start. */
     bool lost;   /* The node refused to start and no longer takes part. */
 
-    /* The process's state. */
+    /* State of the process, which is lost when it exits. */
     uint64_t incarnation;
     struct chain_head head; /* Head of the audit chain after the node's latest event. */
     bool up, paused, fatal;

@@ -221,7 +221,8 @@ void disk_queue_submit(struct sim_node *node, struct storage_job *job)
     disk_queue_begin(queue);
 }
 
-/* Sometimes runs the queued jobs up to a random write or sync. */
+/* Simulates a process that exits during I/O. In half of the cases, it runs the queued jobs up to a random write or
+ * sync. */
 static void disk_queue_interrupt(struct disk_queue *queue)
 {
     struct sim_node *node = queue->node;

@@ -52,8 +52,9 @@ struct profile {
     int64_t fault_length_us; /* Mean duration of a fault. */
     uint32_t drift_ppm;      /* Maximum rate error of boot clocks. */
     int64_t wall_skew_ms;    /* Maximum initial error of wall clocks. */
-    int64_t wall_step_ms;    /* Size of a step; 0: wall clocks are correct, except in FAULT_REBOOT_ALL. */
-    int64_t wall_error_ms;   /* Maximum error of wall clocks in FAULT_REBOOT_ALL. */
+    /* Maximum size of a wall-clock step; 0: wall clocks are correct, except in FAULT_REBOOT_ALL. */
+    int64_t wall_step_ms;
+    int64_t wall_error_ms; /* Maximum error of wall clocks in FAULT_REBOOT_ALL. */
     uint64_t snapshot_entries;
     uint64_t trailing_entries;
     uint32_t loss_ppm;    /* Share of frames that are lost; the others keep their order. */
@@ -61,8 +62,8 @@ struct profile {
     bool datagrams;       /* Frames may be reordered and duplicated, which real connections prevent. */
     uint32_t voters;      /* Initial number of voters; 0: the seed chooses, mostly 3. */
     uint32_t newcomers;   /* Number of nodes that may be added later; 0: membership is fixed. */
-    /* Share of operations on policies, locks, eligibilities and so on. From 100,000, enforcement points are also
-     * locked. */
+    /* Share of operations on policies, locks, eligibilities and so on. If it is 100,000 or more, the workload also
+     * locks enforcement points. */
     uint32_t governance_ppm;
     uint32_t logins_ppm; /* Share of operations that are logins, renewals and logouts. */
     uint32_t tasks_ppm;  /* Share of operations by AI agents and their helpers. */

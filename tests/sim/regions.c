@@ -10,14 +10,14 @@
 
 #define CHECK_INTERVAL_US (50 * SIM_MILLISECOND)
 #define DISTANCE_US_MIN (10 * SIM_MILLISECOND)
-/* Maximum time without a leader after the leader's process has exited, in one-way delays. The exit hint, the pre-vote,
- * the vote and the first entry take seven. If the first candidate has the shorter log, or votes are lost, another
- * candidate starts after four to twelve more. */
+/* Maximum time without a leader after the leader's process has exited, in one-way delays. The notification of the exit,
+ * the pre-vote, the vote and the first entry take seven. If the first candidate has the shorter log, or votes are lost,
+ * another candidate starts after four to twelve more. */
 #define ELECTION_DELAYS 24
 #define ELECTION_US (150 * SIM_MILLISECOND)
 /* Maximum number of consecutive failed elections. */
 #define TERMS_MAX 8
-/* After a false hint about a leader, a node ignores hints about the next leader for this long. */
+/* Time for which a node ignores notifications that the leader has exited, after such a notification proved false. */
 #define FORGET_US SIM_SECOND
 
 struct regions {
@@ -26,10 +26,10 @@ struct regions {
     bool cut[REGIONS];
     uint64_t healthy;        /* Bit set of the nodes that reach each other; 0 if they are not a majority. */
     int64_t healthy_us;      /* Time of the last change of `healthy`. */
-    struct sim_node *leader; /* Last leader that was ready in the healthy part. */
+    struct sim_node *leader; /* Last leader that was ready while it was one of the `healthy` nodes. */
     int64_t led_us;          /* When `leader` was last seen. */
     uint64_t led_term;       /* Newest term that had a leader. */
-    bool killed;             /* The only change was that the leader's process exited. */
+    bool killed;             /* The last change of `healthy` was only that the leader's process exited. */
 };
 
 /* --- Distances --- */

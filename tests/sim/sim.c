@@ -29,7 +29,7 @@
 #define MEMBERS_US (SIM_SECOND / 2)
 /* Time for the receipts of all open barriers to be submitted and committed. */
 #define BARRIERS_US (2 * SIM_SECOND)
-/* Time for a restored node to become the leader, and then again to commit a command. */
+/* Time allowed for a restored node to become the leader. The same time is then allowed for committing a command. */
 #define RESTORE_US (2 * SIM_SECOND)
 /* Time by which a cluster without faults is certainly ready. */
 #define FIRST_LEADER_US (3 * SIM_SECOND)

@@ -96,8 +96,8 @@ struct sim {
     bool trace;
     uint64_t trace_hash; /* Hash of all traced events. */
     bool healed;         /* The fault phase is over. */
-    bool has_diverged;   /* A restore or a usurper has replaced the history that the oracle recorded. */
-    /* From this time no delay is excused: there are no faults, and there has been a leader for some time. */
+    bool has_diverged; /* A restore or an ATTACK_USURPER attacker has replaced the history that the oracle recorded. */
+    /* Time from which any delay is a failure, because there are no faults and there has been a leader for some time. */
     int64_t quiet_at_us;
     uint64_t n_events, early_elections, wrong_hints;
     bool raises_level; /* An operator has requested the new feature level, so no node still runs the old release. */
@@ -120,7 +120,9 @@ struct sim_result {
     const char *profile;
     uint64_t trace_hash;
     uint64_t n_events, commands, revisions, acknowledged, reads, elections, snapshots, backups, barriers;
-    uint64_t early_elections, wrong_hints; /* Hints that the leader's process has exited. */
+    /* Number of elections begun on a notification that the leader's process had exited, and of such notifications that
+     * were false. */
+    uint64_t early_elections, wrong_hints;
     struct governance_counts governance;
     int64_t virtual_us;
 };

@@ -142,7 +142,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.assertFalse(self.is_running(theirs))
 
     def test_access_that_persists_without_a_connection_is_reported(self):
-        """The database user dev1 owns a schema, so objects that it creates can outlast its connection."""
+        """dev1 has all privileges on a database, so objects that it creates there can outlast its connection."""
         self.provisioner.stop()
         self.server.sql("CREATE DATABASE scratch; GRANT ALL ON scratch.* TO dev1")
         self.start_provisioner("account.dev1 = user:dev1\n")

@@ -166,7 +166,7 @@ static uint64_t hash_command(const struct command *command, const struct store_o
 
 /* --- G2: positions --- */
 
-/* Returns the position of the first command after entry `index`. */
+/* Returns the position in the history of the first command after log entry `index`. */
 static size_t find_position_after(const struct oracle *oracle, uint64_t index)
 {
     size_t low = 0, high = oracle->n_commands;
@@ -314,8 +314,8 @@ static struct history_key *find_key(const struct oracle *oracle, struct request_
     return NULL;
 }
 
-/* Records a retry of a command that changed nothing. It may take effect if the state has changed since, but only until
- * its caller has a response. */
+/* Records a retry of a command that changed nothing. The retry may take effect if the state has changed since, but not
+ * after the caller has received a response. */
 static void note_unchanged_again(struct oracle *oracle, struct history_key *known, const struct store_outcome *outcome)
 {
     known->revision = outcome->revision;
@@ -341,7 +341,7 @@ static void note_key(struct oracle *oracle, const struct command *command, const
 {
     static const struct request_key none;
     struct request_key key = command->key;
-    /* A catalog has no revision, so the store doesn't remember its key. */
+    /* A SET_CATALOG command creates no revision, so the store does not remember its request key. */
     if (memcmp(&key, &none, sizeof(key)) == 0 || outcome->error.code != LAPSE_OK ||
         command->type == COMMAND_SET_CATALOG) {
         return;

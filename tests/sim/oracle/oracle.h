@@ -51,7 +51,8 @@ void oracle_read_done(struct oracle *oracle, const struct oracle_read *read, con
 /* Checks `store`, which was restored from a backup up to entry `applied` that a node took after `read`. */
 void oracle_backed_up(struct oracle *oracle, const struct oracle_read *read, uint64_t applied,
                       const struct store *store);
-/* Returns until when the cluster remembers the command with this key, or 0 if it has not taken effect on any node. */
+/* Returns the cluster time until which the cluster remembers this request key, or 0 if the key's command has not taken
+ * effect on any node. */
 int64_t oracle_known_until_ms(const struct oracle *oracle, struct request_key key);
 /* Checks a rejection, by a node with `store`, of a command that the caller will not retry. A rejection is also a read,
  * so it must not contradict anything that happened before the call. `known_until_ms` is the result of
@@ -74,8 +75,8 @@ uint64_t oracle_hash_live(const struct grant *grant);
 
 /* --- The end of a run --------------------------------------------------------------------------------------------- */
 
-/* After all faults are undone, every node must have applied all entries and be equal to the others, and nothing may be
- * overdue. */
+/* Check convergence after all faults are undone: every node must have applied all entries and have the same state, and
+ * no grant may be active long after its deadline. */
 bool oracle_has_converged(const struct oracle *oracle);
 void oracle_check_converged(struct oracle *oracle);
 /* Returns whether every barrier of the history is done. */

@@ -305,7 +305,8 @@ static void check_requested(struct governance_model *model, const struct store_e
 
 /* --- revoke_disallowed --- */
 
-/* Returns true if no rule of the policy still covers the grant. At least these grants must be revoked. */
+/* Returns true if no rule of the policy still covers the grant. Such a grant must be revoked, although the store may
+ * also revoke others. */
 static bool is_disallowed(const struct policy *policy, const struct governed_grant_seen *seen)
 {
     struct slice requester = slice_str(seen->requester), subject = slice_str(seen->subject);

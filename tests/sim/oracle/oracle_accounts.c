@@ -50,7 +50,8 @@ static bool is_expected(const struct governance_model *model, struct slice key)
     return false;
 }
 
-/* Checks that a new account does not get the user name of an existing account, unless its login key is expected. */
+/* Checks that a new account does not get the user name of an existing account, unless that user has registered the
+ * login's key in advance. */
 static void check_new_account(struct governance_model *model, const struct login *login, uint64_t revision)
 {
     for (uint32_t i = 0; i < model->n_accounts; i++) {

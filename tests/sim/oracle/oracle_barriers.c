@@ -78,8 +78,8 @@ static bool barrier_selects_grant(const struct enforcement_model *model, const s
     return barrier->is_judged;
 }
 
-/* Checks a revocation by the cluster itself of a grant that has lost its basis. That grant and its derived grants share
- * one barrier. */
+/* Checks a revocation that the cluster made because the permission behind a grant was removed. That grant and its
+ * derived grants share one barrier. */
 static void check_cluster_revocation(struct enforcement_model *model, const struct store_event *event)
 {
     struct named_barrier named = model_named_barrier(event);
@@ -171,8 +171,8 @@ void model_bulk_revocation_begins(struct enforcement_model *model, const struct 
     struct slice scope = bulk_revocation->filter.resource.len == 0 ? slice_str("*") : bulk_revocation->filter.resource;
     struct known_barrier *barrier = open_barrier(model, bulk_revocation->id, scope);
     barrier->is_judged = bulk_revocation->filter.policy.len > 0 || bulk_revocation->hold.len > 0;
-    /* Only the store can determine which grants a policy's next version disallows, or which have lost their basis.
-     * oracle_governance.c checks the grants that remain under a policy. */
+    /* Only the store can determine which grants a policy's next version disallows, or which grants depended on a
+     * removed permission. oracle_governance.c checks the grants that remain under a policy. */
     for (uint32_t i = 0; i < model->n_grants && !barrier->is_judged; i++) {
         const struct known_grant *grant = &model->grants[i];
         if (!grant_state_is_ended(grant->state) && filter_selects_grant(&bulk_revocation->filter, grant)) {
@@ -303,8 +303,8 @@ static const struct known_grant *find_grant_ended_at(const struct enforcement_mo
     return NULL;
 }
 
-/* The events of one family, whose first grant ended at `revision`, must name the same barrier. Expired grants have
- * none. */
+/* Checks that the events of one family (a grant that ended at `revision`, and the grants derived from it) name the same
+ * barrier. Expired grants have no barrier. */
 static void check_family(struct enforcement_model *model, struct known_barrier *barrier, uint64_t revision)
 {
     for (uint64_t at = revision; at <= barrier->id; at++) {
@@ -316,9 +316,9 @@ static void check_family(struct enforcement_model *model, struct known_barrier *
 }
 
 /* Opens and checks the barriers of a command that ends a grant. The command first ends the other grants of the same
- * chain of extensions, and then the named grant. Each is followed by its derived grants. Each of these families has a
- * barrier if enforcement points must confirm it, that is, for a revocation, or if derived grants end with it. The last
- * barrier belongs to the command and covers all families. */
+ * chain of extensions, and then the named grant. Each of those grants is followed by its derived grants, with which it
+ * forms a family. A family has a barrier if the command is a revocation or if the family includes derived grants. The
+ * last barrier belongs to the command and covers all families. */
 static void check_ending_command(struct enforcement_model *model, const struct command *command,
                                  const struct store_outcome *outcome)
 {
@@ -382,12 +382,12 @@ void enforcement_model_applied(struct enforcement_model *model, const struct com
 {
     bool works = outcome->error.code == LAPSE_OK && !outcome->repeated;
     if (works && command->type >= COMMAND_CANCEL && command->type <= COMMAND_REVOKE) {
-        /* Otherwise the grant belongs to a task, whose bulk revocation has opened the barrier. */
+        /* If the barrier already exists, the grant belongs to a task, whose bulk revocation has opened it. */
         if (find_barrier(model, outcome->revision) == NULL) {
             check_ending_command(model, command, outcome);
         }
     } else if (command->type == COMMAND_LOCK && works) {
-        /* Otherwise the bulk revocation for the user's AI agents has opened the barrier. */
+        /* If the barrier already exists, the bulk revocation for the user's AI agents has opened it. */
         if (find_barrier(model, outcome->revision) == NULL) {
             check_lock_command(model, command, outcome);
         }

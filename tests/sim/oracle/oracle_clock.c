@@ -24,14 +24,15 @@
 /* A new leader without its own estimate takes a voter's upper bound, which may be off by VAGUE_MS, and adds the round
  * trip of that vote. It may therefore be ahead by the sum of both. */
 #define HANDOVER_ERROR_MS 150
-/* Bounds that are further apart than this are too imprecise. It is less than SLACK_MS. */
+/* Estimates of cluster time that differ by more than this are too imprecise to check. The value is less than
+ * SLACK_MS. */
 #define VAGUE_MS 200
 /* After cluster time was lost, a new leader with an imprecise estimate continues from its upper bound, so it may be
  * ahead but never behind. The bounds differ by the delay of frames in a paused process or a cut link. That delay is at
  * most the longest fault, which is this multiple of the mean (sim_around). */
 #define MAX_DELAY_FACTOR 8
-/* How long nodes must agree after cluster time was lost. By then, partitioned nodes with a better estimate have
- * rejoined and adopted the new time. */
+/* Time for which the nodes must agree on cluster time, after it was lost, before the checks resume. By then,
+ * partitioned nodes with a better estimate have rejoined and adopted the new time. */
 #define RESYNC_US (3 * SIM_SECOND)
 
 void clock_model_init(struct clock_model *model, struct sim *sim)
@@ -99,8 +100,8 @@ static int64_t drift_of(const struct clock_model *model, int64_t span_us)
     return span_us * model->sim->profile->drift_ppm / 1000000 / 1000;
 }
 
-/* Returns the error that may have accumulated since the anchor, because clocks with different drifts take over from
- * each other. */
+/* Returns the error that may have accumulated since `anchored_us`, because successive leaders have clocks with
+ * different drifts. */
 static int64_t tolerance_ms(const struct clock_model *model)
 {
     return SLACK_MS + 2 * drift_of(model, model->sim->now_us - model->anchored_us);

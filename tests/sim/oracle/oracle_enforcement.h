@@ -28,7 +28,9 @@ struct known_lock {
     enum lock_kind kind;
     char target[2 * LOGIN_KEY_BYTES + 1]; /* The longest target is a login key in hexadecimal. */
     uint64_t since;                       /* First revision at which the lock is in force; 0 if it was lifted. */
-    int64_t until_ms; /* Expiry, or 0 for none. Nodes apply it; enforcement points wait for the event. */
+    /* Expiry time, or 0 for none. Nodes ignore the lock from this time on; enforcement points wait for the UNLOCKED
+     * event. */
+    int64_t until_ms;
     struct named_barrier barrier;
 };
 
@@ -58,10 +60,12 @@ struct known_barrier {
     uint32_t n_grants;
     struct expected *expected;
     uint32_t n_expected;
-    bool is_judged; /* A policy or a hold selects the grants, so `grants` is empty. */
+    /* The store selects the grants, by a policy or by a pending revocation that an operator has confirmed, so `grants`
+     * is empty. */
+    bool is_judged;
     bool done;
-    bool closing;     /* The command that is being applied reported ENFORCED. */
-    uint32_t counted; /* Number of enforcement points according to the ENFORCED event. */
+    bool closing;     /* The command that is being applied has emitted this barrier's BARRIER_COMPLETED event. */
+    uint32_t counted; /* Number of enforcement points according to the BARRIER_COMPLETED event. */
     uint32_t named;   /* Number of enforcement points according to the event that ended its grants. */
 };
 

@@ -426,7 +426,7 @@ static struct slice path_of(const char *resource, char out[TEXT + 1])
     return slice_of(out, len);
 }
 
-/* Checks that the node denies those of the latest grants that a lock covers at its revision. */
+/* Checks that the node denies each of the 64 newest grants that a lock covers at the node's revision. */
 static void check_denied(struct governance_model *model, uint32_t place, const struct store *store)
 {
     uint32_t from = model->n_grants > 64 ? model->n_grants - 64 : 0;

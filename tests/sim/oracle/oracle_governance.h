@@ -78,7 +78,8 @@ struct governance_model {
     uint32_t n_expected;
     uint32_t issuers; /* Number of issuers for human users. */
     uint64_t applied; /* Revision after the latest command. */
-    /* Number in progress. The grants that they select have ended, but are not yet reported. */
+    /* Number of bulk revocations in progress. The grants that they select have ended, but their events may not have
+     * been emitted yet. */
     uint32_t bulk_revocations;
     bool awaits_review; /* The next event must open the review of `awaited`. */
     struct grant_id awaited;
@@ -88,7 +89,8 @@ struct governance_model {
 /* --- oracle_governance.c --- */
 
 bool governed_same(struct slice a, struct slice b);
-/* Returns whether `pattern` ("*", a principal, or a prefix) matches either name of a user. */
+/* Returns whether `pattern` ("*", a principal, or a prefix) matches the principal. For a user, it may match user:NAME
+ * or the SPIFFE ID. */
 bool governed_matches(struct slice pattern, struct slice principal);
 /* Returns the first lock at `revision` that denies the subject or overlaps the resource, or NULL. An empty subject or
  * resource is ignored. */

@@ -39,7 +39,7 @@ struct grants_model {
     uint64_t live_hash;
     uint64_t *live_hashes; /* Indexed by revision - 1. */
     uint64_t n_revisions, revisions_max;
-    int64_t slow_until_ms; /* Cluster time runs at half speed until then. */
+    int64_t slow_until_ms; /* Cluster time runs at half speed until it reaches this value. */
 };
 
 struct grants_model *grants_model_new(struct sim *sim, const struct tasks_model *tasks)
@@ -129,7 +129,7 @@ uint64_t grants_model_live_hash(const struct grants_model *model, uint64_t revis
     return revision == 0 || revision > model->n_revisions ? 0 : model->live_hashes[revision - 1];
 }
 
-/* --- The diagram --- */
+/* --- State transitions -------------------------------------------------------------------------------------------- */
 
 /* The states between which each type of event may move a grant. */
 struct arrow {
@@ -173,8 +173,8 @@ static const char *check_arrow(const struct model_grant *known, const struct sto
     if (event->grant->state != arrow->to && !one_of_several) {
         return "leads to a state that does not match its type";
     }
-    /* A child may be revoked after its deadline if no ADVANCE came between its start and its deadline, because it then
-     * has no transition to EXPIRED (store/grants/transition.c). */
+    /* A derived grant may be revoked after its deadline if no ADVANCE command (which processes due transitions) came
+     * between its start and its deadline. It then has no transition to EXPIRED (store/grants/transition.c). */
     bool orphan = event->type == STORE_EVENT_REVOKED && known->state == GRANT_APPROVED &&
                   slice_equal(event->grant->reason, slice_str("parent ended"));
     if (arrow->before_deadline && !orphan && known->deadline_ms != 0 && event->time_ms >= known->deadline_ms) {

@@ -12,7 +12,8 @@ void *model_grown(void *array, uint32_t n, uint32_t *max, size_t size);
 struct tasks_model;
 struct tasks_model *tasks_model_new(struct sim *sim);
 void tasks_model_free(struct tasks_model *model);
-/* These process the next event of the history, and a command that the first node has applied (after its events). */
+/* tasks_model_event processes the next event of the history. tasks_model_applied processes a command after its events,
+ * when the first node has applied it. */
 void tasks_model_event(struct tasks_model *model, const struct store_event *event);
 void tasks_model_applied(struct tasks_model *model, const struct command *command, const struct store_outcome *outcome);
 /* Returns the latest possible deadline of a grant of this task that is decided now, or INT64_MAX if there is no such

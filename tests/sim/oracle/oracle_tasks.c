@@ -83,7 +83,8 @@ static bool serves_another_purpose(struct slice refused, struct slice asked)
                      (slice_equal(refused, harmful) || slice_equal(refused, slice_str(SIM_DENIED)));
 }
 
-/* Checks that a principal that carries a task gets no grant outside a task, and no new task without manual approval. */
+/* Checks that a requester that is working in a task gets no grant outside a task, and no new task without manual
+ * approval. */
 static const char *check_carried(const struct tasks_model *model, const struct store_event *event)
 {
     const struct grant *grant = event->grant;
