@@ -330,7 +330,7 @@ class Scim(Client):
         self.sender = self.cluster.sender(Okta, "directory")
 
     def pin(self, node):
-        """Records the node to use. No routes need to change, because a SCIM client sends each request to a node that it chooses."""
+        """Does nothing, because a SCIM client chooses the node for each request itself."""
 
     def connect(self, node):
         sender = self.sender.at(self.cluster.scim_ports[node.id - 1])
@@ -411,7 +411,7 @@ class Webhook(Client):
         self.grant = fault.grant()
 
     def is_using(self, fault):
-        """Only the leader delivers webhooks, so a fault of a follower does not affect a delivery."""
+        """Returns whether a delivery is waiting for the receiver. Only the leader delivers, so a follower has no delivery of its own."""
         return f"/{fault.node.id}" in self.blocked_paths if fault.is_leader else bool(self.blocked_paths)
 
     def check(self, fault):

@@ -147,7 +147,8 @@ static void inode_unref(struct inode *inode)
     free(inode);
 }
 
-/* Unlike on real disks, files of two disks may have the same creation time. */
+/* Creates an inode whose creation time is a per-disk counter. Unlike on real disks, files of two disks may therefore
+ * have the same creation time. */
 static struct inode *inode_new(struct virtual_disk *disk)
 {
     struct inode *inode = mem_calloc(1, sizeof *inode);

@@ -40,7 +40,8 @@ void virtual_disk_set_capacity(struct disk *disk, uint64_t bytes);
 /* Removes all faults. */
 void virtual_disk_heal(struct disk *disk);
 
-/* These damage a file, including its durable content. They return false if there is no such file or byte. */
+/* The following three functions damage a file, including its durable content. They return false if there is no such
+ * file or byte. */
 bool virtual_disk_flip(struct disk *disk, const char *name, uint64_t offset, uint8_t mask);
 bool virtual_disk_shorten(struct disk *disk, const char *name, uint64_t size);
 bool virtual_disk_remove(struct disk *disk, const char *name);

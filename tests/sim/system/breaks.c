@@ -1,5 +1,6 @@
-/* Most defects are planted by wrapping a function of the product. The rest are in points.c and cluster.c.
- * The features low-limits, false-hints and lost-hints are implemented here, too, because they wrap functions. */
+/* Plants the defects of --break, mostly by wrapping a function of the product. The other defects are in points.c and
+ * cluster.c. The features low-limits, false-hints and lost-hints are implemented here, too, because they wrap
+ * functions. */
 #include "tests/sim/system/breaks.h"
 
 #include "client/lib/guard/guard_internal.h"
@@ -43,8 +44,8 @@ WRAP(bool, grpc_call_send, (struct grpc_call * call, struct blob *message))
     return __real_grpc_call_send(call, message);
 }
 
-/* Of three consecutive periods, one reports healthy nodes as silent (false-hints), and one delays all hints until its
- * end (lost-hints). */
+/* Length of the periods into which time is divided for failover hints. In every three periods, the first reports
+ * healthy nodes as silent (with false-hints), and the second suppresses all hints (with lost-hints). */
 #define HINT_PERIOD_US (700 * MILLISECOND)
 
 WRAP(uint32_t, replica_silent_members, (const struct replica *replica, uint64_t ids[LIMIT_PEERS]))
@@ -103,11 +104,13 @@ WRAP(struct renewal, renewal_gate_issue, (struct renewal_gate * gate))
 
 /* --- The store --- */
 
-/* With the feature low-limits, a principal has this many exposures, and an exposure lists this many bytes of grants. */
+/* With the feature low-limits, the maximum number of exposures per principal, and the maximum size of an exposure's
+ * list of grants. */
 #define LOW_EXPOSURES 2u
 #define LOW_GRANT_BYTES 100u
 
-/* Makes the next count of objects reach the limit on a principal's exposures sooner. */
+/* If set, the next call of store_objects_count returns a higher count, so that a principal reaches its limit after
+ * LOW_EXPOSURES exposures. */
 static bool inflates_count;
 
 WRAP(uint32_t, store_objects_count, (const struct store *store, enum object_kind kind, struct slice start))
@@ -145,14 +148,14 @@ WRAP(void, exposures_note_end, (struct apply * apply, uint32_t point, enum point
 WRAP(bool, location_next, (struct slice * locations, struct slice *pattern, struct slice *name))
 {
     const bool has_next = __real_location_next(locations, pattern, name);
-    /* The last character tells a point's locations apart. */
+    /* Drop the last character, which is the only difference between the names of a point's locations. */
     if (has_next && is_broken(BREAK_SCAN_LOCATION))
         name->len--;
     return has_next;
 }
 
 static bool is_reporting;
-static uint64_t committed_version; /* Of the instance whose report is being applied. */
+static uint64_t committed_version; /* The committed report version of the instance whose report is being applied. */
 
 WRAP(lapse_result, exposure_report_decode,
      (struct slice bytes, struct exposure_report *report, struct lapse_error *error))
@@ -189,7 +192,7 @@ WRAP(uint32_t, parent_index_parent, (const struct store *store, uint32_t slot))
     return is_matching && is_broken(BREAK_DESCENDANTS) ? 0 : __real_parent_index_parent(store, slot);
 }
 
-/* Returns the revision at which the selection's barrier completed, or 0. */
+/* Returns the revision at which the barrier of the revoking command `selection` completed, or 0 if it is still open. */
 static uint64_t find_done_revision(const struct selection *selection)
 {
     const struct barriers *barriers = &selection->store->barriers;
@@ -235,7 +238,7 @@ WRAP(bool, guard_cache_put,
     return __real_guard_cache_put(cache, grant, ended, arg);
 }
 
-/* The guard's own thread evaluates locks to end sessions; all other threads evaluate them in checks. */
+/* True while a guard evaluates locks to terminate sessions. At all other times it evaluates them for access checks. */
 static bool is_ending_sessions;
 
 WRAP(void, guard_sessions_end_matching,

@@ -62,7 +62,8 @@ WRAP(lapse_result, core_open,
     return result;
 }
 
-/* A leader keeps 8,192 entries behind a snapshot, which no run reaches. There is no setting for that. */
+/* Makes nodes keep only a few log entries behind a snapshot. The default of 8,192 is more than any run writes, and no
+ * setting changes it. */
 WRAP(struct replica *, replica_new,
      (const struct replica_options *given, const struct replica_io *io, const struct replica_observer *observer,
       void *arg))
@@ -128,7 +129,7 @@ static void draw_config(void)
     config->edge_threads = sim_below(2);
     config->heartbeat_ms = (uint32_t)sim_between(10, 50);
     config->lease_ms_max = 60000;
-    /* Virtual disks are in memory. */
+    /* Use small sizes, because virtual disks are in memory. */
     config->segment_bytes = config->disk_reserve_bytes = 128u << 10;
     config->audit_reserve_bytes = 0;
     if (feature_is_enabled(WITH_SNAPSHOTS)) {

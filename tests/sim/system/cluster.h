@@ -16,8 +16,8 @@ struct cluster_node {
     char data_dir[NAME_SIZE];
     struct process *process; /* The latest process, which may be dead. */
     struct node *node;       /* NULL unless the process has started and has not been asked to stop. */
-    struct core *core;       /* Valid while `node` is. */
-    bool has_known_leader;   /* The latest process has known a leader. */
+    struct core *core;       /* Valid only while `node` is not NULL. */
+    bool has_known_leader;   /* The latest process has learned of a leader since it started. */
 };
 
 extern struct cluster {
@@ -38,15 +38,15 @@ struct lapse_client *cluster_connect(const char *name, const struct known_login 
 struct cluster_node *cluster_find_leader(void);
 /* Returns whether all nodes are running and have applied the whole history. Reports differing digests to the oracle. */
 bool cluster_has_converged(void);
-/* Commits a command in the way of the login and SCIM ports, whose HTTP servers are not simulated. `op` is CORE_LOG_IN
- * or CORE_SYSTEM_WRITE; with CORE_WRITE, the caller is ENFORCER instead.
- * Returns false if the command was rejected or its outcome is unknown. */
+/* Commits a command as the login and SCIM ports do, whose HTTP servers are not simulated. `op` is CORE_LOG_IN or
+ * CORE_SYSTEM_WRITE for those ports, or CORE_WRITE for a command with ENFORCER as its caller. Returns false if the
+ * command was rejected or its outcome is unknown. */
 bool cluster_commit(enum core_op op, struct command *command);
 
 /* Starts a node, unless it is running or its host is powered off. */
 void cluster_start_node(struct cluster_node *node);
 void cluster_kill_node(struct cluster_node *node);
-/* Acts like SIGTERM, and returns at once. */
+/* Asks the node to shut down, as SIGTERM does, and returns at once. */
 void cluster_stop_node(struct cluster_node *node);
 
 /* Stores a backup for cluster_restore. */

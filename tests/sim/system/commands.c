@@ -25,11 +25,12 @@
 #define REASON "simulated incident"
 #define TIMEOUT_MS 10000
 #define POLL_US (20 * MILLISECOND)
-/* An operator waits this long for a result. After a restore, a barrier takes about 90 seconds. */
+/* Maximum time that a simulated operator waits for a command's result. After a restore, a barrier takes about 90
+ * seconds. */
 #define WAIT_US (150 * SECOND)
 #define FINAL_ROUND_US (5 * SECOND)
 #define FAILURES_MAX 1024u
-/* The message of a failed command names its barrier after this text. */
+/* In the error message of a failed command, the barrier's ID follows this string. */
 #define BARRIER_HINT "lapse barrier "
 
 struct execution {
@@ -37,12 +38,13 @@ struct execution {
     struct command_run *run;
     char request_id[LAPSE_REQUEST_ID_SIZE];
     char lock_name[2 * NAME_SIZE]; /* The lock that must be lifted afterwards; empty if there is none. */
-    bool *reservation;             /* The flag that must be cleared afterwards, or NULL. */
-    bool restores_policy;          /* REPLACEABLE_POLICY must be restored afterwards. */
+    bool *reservation;    /* The is_reserved flag of the command's target, which must be cleared afterwards, or NULL. */
+    bool restores_policy; /* REPLACEABLE_POLICY must be restored afterwards. */
     struct lapse_error error;
 };
 
-/* Failed commands whose effect is permanent, so that a later success is a claim about the same access. */
+/* Failed commands whose effect is permanent. If the barrier of one of them succeeds later, the oracle checks that the
+ * access has ended. */
 static struct command_run *failures[FAILURES_MAX];
 static uint32_t n_failures;
 
@@ -71,7 +73,8 @@ static bool should_retry(const struct execution *execution, lapse_result result)
         return result.code;                                                                                            \
     } while (0)
 
-/* Two commands on one person or resource would lift each other's locks. */
+/* Reserves a person or resource for this command, and returns false if it is already reserved. Two concurrent commands
+ * on one target would lift each other's locks. */
 static bool reserve_target(struct execution *execution, bool *is_reserved)
 {
     if (*is_reserved)
@@ -87,7 +90,8 @@ static bool reserve_person(struct execution *execution)
     return person != NULL && reserve_target(execution, &person->is_reserved);
 }
 
-/* Polls a barrier as `lapse barrier` does. It is the result of commands that cannot wait themselves. */
+/* Polls a barrier as `lapse barrier` does, and returns its outcome. Used for commands that cannot wait for their
+ * barrier themselves. */
 static enum lapse_code wait_for_barrier(struct execution *execution, const struct lapse_get_barrier_args *args)
 {
     struct lapse_barrier_view view;
@@ -243,7 +247,8 @@ static enum lapse_code log_out(struct execution *execution)
     RETURN_OUTCOME(execution, lapse_log_out, &args, struct lapse_change);
 }
 
-/* The identity provider reports the person as inactive, and then polls the receipts. The person never returns. */
+/* Simulates an identity provider that reports the person as inactive and then polls the receipts. The person is never
+ * enabled again. */
 static enum lapse_code disable_by_scim(struct execution *execution)
 {
     const struct person *person = execution->run->grant->person;
@@ -319,7 +324,7 @@ static enum lapse_code remove_from_group(struct execution *execution)
 static const struct {
     enum lapse_code (*execute)(struct execution *execution);
     enum coverage coverage;
-    const char *policy; /* It applies only to grants under this policy; NULL: to all. */
+    const char *policy; /* The command applies only to grants under this policy; NULL: to all grants. */
 } commands[] = {
     [WITH_REVOKE] = {revoke_grant, COVERS_GRANT},
     [WITH_REVOKE_RECEIVED] = {revoke_grant, COVERS_GRANT},
@@ -335,7 +340,8 @@ static const struct {
     [WITH_END_SESSION] = {end_one_session, COVERS_ACCESS},
 };
 
-/* An operator keeps a failed lock for a while. After it is lifted, its barrier no longer makes a claim about access. */
+/* Checks that a failed command has a cause, and keeps its barrier under review. The barrier of a lock is reviewed only
+ * until the lock is lifted, because it does not describe access afterwards. */
 static void handle_failure(struct execution *execution)
 {
     struct command_run *run = execution->run;
@@ -413,7 +419,8 @@ enum lapse_code commands_revoke(struct lapse_client *operator, struct known_gran
     return execute_command(operator, WITH_REVOKE, grant, NULL);
 }
 
-/* Operators attend to temporary trouble first. Lasting trouble is left to revoke_remaining_grants. */
+/* Returns the weight with which operators choose this access as a target. Temporary problems, such as a paused point,
+ * get the highest weights. revoke_remaining_grants handles lasting problems. */
 static uint32_t weigh_access(const struct access *access)
 {
     const bool is_paused = access->session->instance->process->state == PROCESS_PAUSED;
@@ -455,7 +462,8 @@ static struct known_grant *pick_relative(struct known_grant *grant)
     return grant->ended_us == FOREVER && sim_chance(50) ? grant : find_latest_extension(grant);
 }
 
-/* A wrong state of the cluster shows only in the result of a command, so each open access finally gets one. */
+/* Revokes the grants of the accesses that are still open. A wrong state of the cluster is visible only in the result of
+ * a command. */
 static void revoke_remaining_grants(struct lapse_client *client)
 {
     for (uint32_t i = 0; i < world.n_accesses && feature_is_enabled(WITH_REVOKE); i++) {

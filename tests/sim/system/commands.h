@@ -1,4 +1,5 @@
-/* Operators who end access with every command that can, and who follow a failed command with another one. */
+/* Simulated operators, who use every kind of command that ends access. After a failed command, they often run another
+ * one for the same access. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_COMMANDS_H
 #define LAPSE_TESTS_SIM_SYSTEM_COMMANDS_H
 

@@ -16,11 +16,12 @@
 
 /* An exposure according to the committed history. */
 struct known_exposure {
-    struct exposure opened;                /* As in its event EXPOSURE_OPENED. */
+    struct exposure opened;                /* The exposure as its EXPOSURE_OPENED event describes it. */
     const struct enforcement_point *point; /* NULL for a transient point, or for an exposure without a point. */
-    const struct known_session *session;   /* NULL unless it is about one session. */
-    uint64_t resolved_revision;            /* 0 while it is open. */
-    int64_t resolved_us;                   /* FOREVER while it is open. */
+    /* The session that the exposure concerns, or NULL if it does not concern a single session. */
+    const struct known_session *session;
+    uint64_t resolved_revision; /* 0 while it is open. */
+    int64_t resolved_us;        /* FOREVER while it is open. */
 };
 
 static struct known_exposure exposures[EXPOSURES_MAX];
@@ -223,7 +224,8 @@ static bool is_exposed(const struct known_exposure *known, const struct access *
     return known->opened.widened;
 }
 
-/* Returns whether the access of the exposure has ended. With `part`, only the access that it covers counts. */
+/* Returns whether all access that the exposure describes has ended. If `part` is not NULL, only the access that this
+ * command covers counts. */
 static bool has_ended(const struct known_exposure *known, const struct command_run *part)
 {
     /* A point that has not noticed a restore yet still admits users. */

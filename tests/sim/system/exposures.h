@@ -1,5 +1,6 @@
 /* The oracle for exposures (docs/design/exposures.md), and an operator who attests them. oracle.c checks that no
- * success is false. This file checks the opposite: that each failure has a cause, and that exposures are resolved. */
+ * command reports success wrongly. This file checks that each failed command has a cause, and that exposures are
+ * resolved. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_EXPOSURES_H
 #define LAPSE_TESTS_SIM_SYSTEM_EXPOSURES_H
 
@@ -12,12 +13,12 @@ void exposures_record_event(const struct store_event *event);
 /* Undoes the events after `revision`, from which a restored cluster continues. */
 void exposures_begin_epoch(uint64_t revision);
 
-/* Precision: while the failed command ran, an exposure must have been open that concerns it. */
+/* Checks that an exposure that concerns the failed command was open while the command ran. */
 void exposures_check_failure(const struct command_run *command);
-/* Precision: each exposure that the barrier of a failed command lists must concern that command. */
+/* Checks that each exposure that the barrier of a failed command lists concerns that command. */
 void exposures_check_barrier(const struct command_run *command, const struct lapse_barrier_view *view);
-/* Liveness: call it when all points are running and all accesses are closed. Within `timeout_us`, only exposures that
- * require an attestation may remain. Attests these, and then requires an empty list. */
+/* Checks that exposures are resolved within `timeout_us`. It attests the exposures that require an attestation, and
+ * then requires an empty list. Call it when all points are running and all accesses are closed. */
 void exposures_check_cleared(struct lapse_client *operator, int64_t timeout_us);
 
 /* A thread's function: attests exposures whose access has really ended, while operators are active. */

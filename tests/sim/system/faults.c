@@ -182,7 +182,7 @@ static void pause_point(struct enforcement_point *point)
     pause_process(point->instance->process);
 }
 
-/* The restarted node forgets the leases that it has renewed. */
+/* Kills and restarts a node, which thereby loses its record of the leases that it has renewed. */
 static void restart_node_at_once(struct cluster_node *node)
 {
     faults_record(WITH_NODE_KILL, NULL)->ended_us = sim_now_us();
@@ -227,7 +227,8 @@ static void slow_down_link(struct enforcement_point *point)
     }
 }
 
-/* A replacement starts on another host at the same location, while the old process is cut off and still admits users. */
+/* Starts a replacement process on another host for the same resources, while the old process is cut off and still
+ * admits users. */
 static void replace_point(struct enforcement_point *point)
 {
     struct process *old = point->instance->process;
@@ -248,7 +249,7 @@ static void replace_point(struct enforcement_point *point)
     point->is_being_replaced = false;
 }
 
-/* Commits the report of a compromised instance: it claims to have scanned its locations and to have no session. */
+/* Commits a false exposure report, in which a compromised instance claims that its scan found no session. */
 static void forge_report(struct random_id instance)
 {
     const uint64_t revision = history_revision();
@@ -263,7 +264,8 @@ static void forge_report(struct random_id instance)
                                            .report_exposures = {.instance = instance, .report = buf_slice(&value)}});
 }
 
-/* A lock on an enforcement point fences its instance, which then exits. An attacker may report in its name. */
+/* Locks an enforcement point, which fences its process and makes it exit. Then forges a report in the point's name, as
+ * an attacker could. */
 static void lock_point(struct enforcement_point *point)
 {
     char name[2 * NAME_SIZE];
@@ -323,7 +325,8 @@ static void inject_fault(void *arg)
     for (bool repeats = true; repeats;) {
         struct fault *fault = faults_record(kind, point);
         oracle_count(COUNT_FAULTS);
-        oracle_check_leases(); /* The monitor may have missed a short interval with a quorum. */
+        /* Check now, because the periodic oracle_monitor may have missed a short interval with a quorum. */
+        oracle_check_leases();
         sim_trace("fault %s begins at %s", feature_name(kind), target);
         if (point != NULL)
             injectors[kind].at_point(point);
@@ -369,7 +372,8 @@ void faults_keep_report(const struct command *command)
                                               .report = slice_of(value, command->report_exposures.report.len)}};
 }
 
-/* A slow node can commit its copy of a report after the point has sent that report and later ones to another node. */
+/* Commits old exposure reports again. A slow node can commit its copy of a report after the point has sent that report
+ * and later ones to another node. */
 static void inject_delayed_reports(void *unused)
 {
     while (sim_now_us() < world.active_until_us) {

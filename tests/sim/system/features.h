@@ -1,5 +1,6 @@
-/* The ingredients of a run. Each seed enables a random subset, because a combination of a few features reaches states
- * that a mix of all of them rarely does (Groce et al., "Swarm Testing", ISSTA 2012). --with enables one in all seeds. */
+/* The optional features of a run: commands, faults and settings. Each seed enables a random subset, because a
+ * combination of a few features reaches states that a mix of all of them rarely does (Groce et al., "Swarm Testing",
+ * ISSTA 2012). --with enables a feature in all seeds. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_FEATURES_H
 #define LAPSE_TESTS_SIM_SYSTEM_FEATURES_H
 

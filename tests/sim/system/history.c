@@ -24,7 +24,7 @@ static struct {
         int64_t applied_ms; /* Cluster time at which the first node applied it, which is after its commit. */
         const struct known_grant *grant; /* NULL unless the event changes a grant. */
         enum grant_state state;
-        int bulk_revocations; /* Number of bulk revocations in progress after it. */
+        int bulk_revocations; /* Number of bulk revocations in progress after this event. */
     } events[REVISIONS_MAX];
     uint64_t epoch, revision;
     int64_t time_ms, elected_us;
@@ -34,8 +34,9 @@ static struct {
 } history;
 
 static struct {
-    uint64_t epoch, revision;                  /* Of the latest event or snapshot. */
-    enum lapse_grant_state states[GRANTS_MAX]; /* According to the snapshot; 0 if the grant is not in it. */
+    uint64_t epoch, revision; /* Position of the latest event or snapshot that the subscriber received. */
+    /* Each grant's state in the latest snapshot; 0 if the snapshot lacks the grant. */
+    enum lapse_grant_state states[GRANTS_MAX];
 } subscriber;
 
 uint64_t history_revision(void)
@@ -190,8 +191,9 @@ WRAP(void, core_audit_event, (struct core * core, const struct store_event *even
         oracle_report(ONE_HISTORY, "revision %" PRIu64 " differs from another node's", event->revision);
 }
 
-/* If a majority has restarted since it last had a leader, a new leader may continue from a saved clock. Cluster time then
- * loses the drift between the nodes since that clock was saved (G3 in docs/guarantees.md). */
+/* Extends the oracle's deadlines if a majority has restarted since it last had a leader. A new leader may then continue
+ * from a saved clock, and cluster time falls behind by the drift between the nodes since that clock was saved (G3 in
+ * docs/guarantees.md). */
 static void allow_for_saved_clocks(void)
 {
     uint32_t restarted = 0;
@@ -300,8 +302,8 @@ static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
         subscriber.states[history_find_grant(grant->id)->number] = grant->state;
 }
 
-/* A snapshot is sent in slices, so each grant may be in any state between `revision` and now. The grants of a bulk
- * revocation count as ended before their events. */
+/* Checks a complete snapshot against the history. A snapshot is sent in slices, so each grant may be in any state
+ * between `revision` and now. Grants that a bulk revocation selects may be missing before their events are emitted. */
 static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms)
 {
     const bool may_lack_grants = history.events[history.revision].bulk_revocations > 0;

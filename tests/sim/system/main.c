@@ -44,7 +44,7 @@ struct result {
     int64_t simulated_us;
 };
 
-/* Killed processes leak by design. */
+/* Disables leak detection, because the memory of killed simulated processes is deliberately never freed. */
 const char *__asan_default_options(void);
 const char *__asan_default_options(void)
 {
@@ -161,7 +161,7 @@ static void parse_options(int argc, char **argv)
 static _Noreturn void run_child(uint64_t seed, const char *directory, struct result *result)
 {
     const int trace_fd = settings.traces ? dup(STDOUT_FILENO) : -1;
-    /* The subcommands of lapsed print advice for the operator. */
+    /* Discard standard output, where the subcommands of lapsed print advice for the operator. */
     CHECK(freopen("/dev/null", "w", stdout) != NULL && chdir(directory) == 0);
     CHECK(prctl(PR_SET_PDEATHSIG, SIGKILL) == 0);
     sim_init(seed, trace_fd);
@@ -183,7 +183,7 @@ static int remove_entry(const char *path, const struct stat *status, int type, s
 /* Returns false if the child has crashed. */
 static bool run_seed(uint64_t seed, struct result *out)
 {
-    /* A file system in memory makes SQLite's syncs free. */
+    /* Prefer a file system in memory, where SQLite's syncs take no time. */
     char in_memory[] = "/dev/shm/lapse-sim-XXXXXX", on_disk[] = "/tmp/lapse-sim-XXXXXX";
     const char *directory = mkdtemp(in_memory) != NULL ? in_memory : mkdtemp(on_disk);
     struct result *shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -274,7 +274,8 @@ static bool test_seed(uint64_t seed)
     return has_finished;
 }
 
-/* The program contains all of lapsed, including its main function. */
+/* Replaces main() with the simulator's entry point, because the program links all of lapsed, including its main
+ * function. */
 WRAP(int, main, (int argc, char **argv))
 {
     parse_options(argc, argv);

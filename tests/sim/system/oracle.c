@@ -94,13 +94,15 @@ bool command_covers_access(const struct command_run *command, const struct acces
     return command_covers_grant(command, access->grant);
 }
 
-/* A bulk revocation does not affect grants that are requested after its commit, whose time the caller cannot know. */
+/* Returns whether the grant may have been requested after this bulk revocation was committed, in which case it is not
+ * revoked. The caller cannot know the time of the commit. */
 static bool may_be_newer(const struct command_run *command, const struct known_grant *grant)
 {
     return command->coverage == COVERS_SUBJECT && grant->requested_us >= command->began_us;
 }
 
-/* A revocation ends grants permanently. A lock or a logout prohibits their use while it is in force. */
+/* Returns whether the command ends grants permanently, as a revocation does. A lock or a logout only prohibits their
+ * use while it is in force. */
 static bool ends_grants(const struct command_run *command)
 {
     return command->coverage != COVERS_PERSON && command->coverage != COVERS_RESOURCE &&
@@ -121,7 +123,8 @@ static const struct command_run *find_prohibition(const struct known_grant *gran
     return grant->revoked_by;
 }
 
-/* Cluster time may jump forward with a new leader. A guard learns of that within one lease. */
+/* Returns whether the guard must know that the grant has expired. Cluster time may jump forward with a new leader, and
+ * a guard learns of that within one lease. */
 static bool is_past_deadline(const struct instance *instance, const struct known_grant *grant)
 {
     const bool may_miss_jump =
@@ -280,7 +283,8 @@ void oracle_check_leases(void)
         }
         instance->lease_seen_us = sim_now_us();
         const int64_t isolated_us = sim_now_us() - instance->quorum_seen_us;
-        /* A rollback forgets the expiry, and a point that has seen nothing after the copy cannot detect that. */
+        /* Skip this check after a rollback, which undoes the lease's expiry. A point that has received no event since
+         * the data directories were copied cannot detect the rollback. */
         if (!history_is_frozen() && history_has_lease_expiry(instance->guard->instance))
             oracle_report(NO_DECISION_AFTER_EXPIRY, "%s still decides", point->id);
         else if (instance->guard->state.valid_until_us > host_clock_us(point->host) + point->lease_ms * MILLISECOND)
@@ -328,7 +332,8 @@ void oracle_check_audit(struct lapse_client *auditor)
             CHECK(lapse_is_ok(codec_decode(&schema_event, slice_of(bytes.data, bytes.len), &event, NULL)));
             struct known_session *session = points_find_session(slice_str(event.session.description));
             session->has_start_record |= event.type == LAPSE_EVENT_SESSION_STARTED;
-            /* A move to another grant is recorded as an end and a start. */
+            /* Ignore an end record that names another grant, because a session that moves to another grant is recorded
+             * as an end and a start. */
             session->has_end_record =
                 event.type == LAPSE_EVENT_SESSION_ENDED && event.session.other_grant_id[0] == '\0';
         }

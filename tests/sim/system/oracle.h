@@ -43,7 +43,7 @@ enum counter { COUNTERS(LIST_IDENTIFIER) COUNTER_COUNT };
 struct findings {
     char failure[1024]; /* The violation; empty if there was none. */
     uint64_t counts[COUNTER_COUNT];
-    uint64_t successes[FEATURE_COUNT]; /* By command. */
+    uint64_t successes[FEATURE_COUNT]; /* Number of successes of each kind of command. */
 };
 
 /* Directs all results to `findings`, which must be zeroed. */
@@ -57,7 +57,8 @@ _Noreturn void oracle_abort(const char *operation, const struct lapse_error *err
 bool command_covers_grant(const struct command_run *command, const struct known_grant *grant);
 bool command_covers_access(const struct command_run *command, const struct access *access);
 
-/* Safety: nothing that the command covers may be usable now, or be permitted while the command is in force. */
+/* Checks a successful command. No access that it covers may be usable now, or be permitted while the command is in
+ * force. */
 void oracle_check_success(struct command_run *command);
 /* Forgets the commands that are in force, because a restore may undo them. */
 void oracle_forget_locks(void);

@@ -17,7 +17,7 @@
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 
-/* More sessions than one exposure report can hold. */
+/* Number of accesses in a burst, which is more than one exposure report can list. */
 #define BURST_ACCESSES 160
 #define TRANSIENT_POINTS 300
 #define TRANSIENT_MAX_WORK_MS 5000
@@ -39,13 +39,14 @@ const char *point_get_area(const struct enforcement_point *point)
     return kinds[point->kind].area;
 }
 
-/* Returns whether the user's connection ends in the point's process. */
+/* Returns whether the point's own process holds the user's connection and forwards its data. */
 static bool is_forwarding(const struct enforcement_point *point)
 {
     return point->kind == POINT_RELAY || point->kind == POINT_PROXY;
 }
 
-/* Returns whether the point leaves its work to a successor. The others terminate it when they stop. */
+/* Returns whether the point leaves its sessions open for its next process when it stops. Other kinds of point terminate
+ * their sessions. */
 static bool hands_over(const struct enforcement_point *point)
 {
     return point->kind == POINT_AGENT || point->kind == POINT_PROVISIONER;
@@ -274,7 +275,7 @@ static void admit_user(struct instance *instance, struct known_grant *grant, boo
         access->location = sim_below(LOCATIONS);
     world.accesses[access->number] = access;
     if (!begin_session(instance, access, is_role))
-        return; /* It stays in the list as an access that was never open. */
+        return; /* The denied access stays in the list, but was never open. */
     access->opened_us = sim_now_us();
     /* A connection without a statement stops with its proxy, so the maximum duration of work does not limit it. */
     const bool is_limited = point->max_work_ms != 0 && (!is_forwarding(point) || access->has_statement);
@@ -293,7 +294,7 @@ static void admit_user(struct instance *instance, struct known_grant *grant, boo
 
 /* --- Scans --- */
 
-/* Returns whether a scan by the instance finds the access, and finds that it is another instance's work. */
+/* Returns whether a scan by the instance finds the access, and the access was admitted by another instance. */
 static bool is_orphan_of(const struct access *access, const struct instance *instance)
 {
     for (const struct known_session *session = access->session; session != NULL; session = session->previous)
@@ -308,7 +309,8 @@ static void terminate_orphan(void *arg)
     terminate_access(arg);
 }
 
-/* Adopts each orphaned access that its grant still allows, if the point is of such a kind. Terminates the others. */
+/* Scans for accesses that earlier instances left open. An agent or a provisioner adopts those that a grant still
+ * allows. All others are terminated. */
 static void run_scan(void *arg)
 {
     struct instance *instance = arg;
@@ -488,7 +490,8 @@ static void close_guard(struct instance *instance)
     lapse_guard_close(guard);
 }
 
-/* Forwarded connections die with the process. A proxy's watchdog cancels the statements, unless it has died, too. */
+/* Closes the connections that an exited process was forwarding. A proxy's watchdog cancels the running statements,
+ * unless the watchdog has died too. */
 static void finish_instance(void *arg)
 {
     struct instance *instance = arg;

@@ -1,5 +1,5 @@
-/* Enforcement points: a small application around the product's guard, and the resource behind it (struct access). The
- * application follows the contract of lapse_guard.h in the way of the product's program of that kind. */
+/* Simulated enforcement points: a small application around the product's guard, and the resource that it protects
+ * (struct access). Each kind of point uses lapse_guard.h as the corresponding real program does. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_POINTS_H
 #define LAPSE_TESTS_SIM_SYSTEM_POINTS_H
 
@@ -18,7 +18,7 @@ void point_start(struct enforcement_point *point, bool may_move);
 /* Starts a new instance on the point's current host, even if another one is running. It may get another ID. */
 void point_start_replacement(struct enforcement_point *point);
 void point_kill(struct enforcement_point *point);
-/* Acts like SIGTERM, and returns at once. */
+/* Asks the point to shut down, as SIGTERM does, and returns at once. */
 void point_stop(struct enforcement_point *point);
 /* Starts 300 short-lived enforcement points for TRANSIENT_AREA, and blocks meanwhile. Each admits the subject of `grant`,
  * and then exits or is killed. */
@@ -30,16 +30,17 @@ bool instance_has_guard(const struct instance *instance);
 bool instance_is_deciding(const struct instance *instance);
 /* Returns whether the resource of `grant` is in the instance's scope. */
 bool instance_guards(const struct instance *instance, const struct known_grant *grant);
-/* Formats the name of a location. Returns false if the instance does not scan it. */
+/* Formats the name of a location, which stands for a server on which sessions run. Returns false if the instance does
+ * not scan that location. */
 bool instance_get_location(const struct instance *instance, uint32_t location, char name[NAME_SIZE]);
 /* Returns the grant by which the guard would now admit the subject of `grant` to its resource, or NULL. */
 struct known_grant *instance_check(const struct instance *instance, const struct known_grant *grant,
                                    const struct known_login *login);
-/* Returns whether the user can still work through this access, or the server still works for it. */
+/* Returns whether the user can still use this access, or the server is still running work that it started. */
 bool access_is_usable(const struct access *access);
 /* Returns the session with this description. */
 struct known_session *points_find_session(struct slice description);
-/* Makes all accesses closable, and lets users disconnect. */
+/* Closes all accesses now, including stuck ones, as if their users had disconnected. */
 void accesses_release_all(void);
 
 #endif

@@ -11,7 +11,7 @@
 
 #define OPERATORS 3u
 #define RECOVERY_US (60 * SECOND)
-/* No run needs this long, not even with a restore. */
+/* Virtual time after which a run counts as hung. Even a run with a restore takes less. */
 #define RUN_TIMEOUT_US (1200 * SECOND)
 
 struct world world;
@@ -54,7 +54,7 @@ static void wait_until(bool (*is_met)(void), int64_t stable_us, const char *cond
     }
 }
 
-/* Restarts an enforcement point that has exited, as a service manager would. */
+/* Returns whether all enforcement points hold a lease. Restarts a point that has exited, as a service manager would. */
 static bool are_all_points_deciding(void)
 {
     bool are_deciding = true;
@@ -65,7 +65,8 @@ static bool are_all_points_deciding(void)
     return are_deciding;
 }
 
-/* A guard denies a grant shortly before its deadline, and does not decide about counted uses by itself. */
+/* Returns whether the guards permit all active grants. It skips grants near their deadline, which a guard denies early,
+ * and grants with counted uses, which a guard cannot decide alone. */
 static bool are_active_grants_permitted(void)
 {
     for (uint32_t i = 0; i < world.n_grants; i++) {
@@ -155,7 +156,8 @@ static void shut_down(void)
     wait_until(have_all_nodes_exited, 0, "all nodes have exited");
 }
 
-/* The monitor checks that no enforcement point permits a grant whose end it has stored. */
+/* Rolls the cluster back and waits, while oracle_monitor checks that no enforcement point permits a grant whose end it
+ * has stored. */
 static void observe_rollback(void)
 {
     cluster_roll_back();
@@ -209,7 +211,7 @@ void scenario_run(void)
         network_set_distance(sim_between(140 * MILLISECOND, 220 * MILLISECOND));
     else if (feature_is_enabled(WITH_REGIONS))
         network_set_distance(sim_spread(MILLISECOND, 60 * MILLISECOND));
-    host_set_drift(feature_is_enabled(WITH_CLOCK_DRIFT) ? 9000 : 50); /* Lapse assumes at most 1 %. */
+    host_set_drift(feature_is_enabled(WITH_CLOCK_DRIFT) ? 9000 : 50); /* Lapse assumes a clock drift of at most 1 %. */
     network_set_segment_size(sim_chance(50) ? 1400 : sim_spread(1400, 65536));
     sim_set_preemption(feature_is_enabled(WITH_PREEMPTION) ? (uint32_t)sim_spread(100, 5000) : 0);
     sim_after(RUN_TIMEOUT_US, report_hang, NULL, 0);

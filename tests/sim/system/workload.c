@@ -166,7 +166,8 @@ struct known_grant *workload_request_plain_grant(struct lapse_client *client, co
                              .subject = subject, .resource = resource, .duration_ms = HOUR_MS, .policy = PLAIN_POLICY});
 }
 
-/* The longer durations bring about the guard's warning one minute before the deadline. */
+/* Returns a random grant duration. Durations above 60 s can trigger the guard's warning one minute before the
+ * deadline. */
 static int64_t draw_duration_ms(void)
 {
     return feature_is_enabled(WITH_SHORT_GRANTS) && sim_chance(60) ? sim_between(1000, 8000)

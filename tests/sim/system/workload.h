@@ -1,4 +1,4 @@
-/* People who log in and request grants of all kinds, and the roles and policies that allow it. */
+/* Simulated users who log in and request grants of all kinds, and the roles and policies that allow those requests. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_WORKLOAD_H
 #define LAPSE_TESTS_SIM_SYSTEM_WORKLOAD_H
 

@@ -42,11 +42,12 @@ struct known_login {
 };
 
 struct person {
-    char name[NAME_SIZE];        /* "user:dev1" */
+    char name[NAME_SIZE];        /* A principal, such as "user:dev1". */
     char second_name[NAME_SIZE]; /* The name of another certificate of this person; empty if there is none. */
     struct known_login *login;   /* The latest login; NULL before the first and after a logout. */
-    bool is_in_group;            /* What the identity provider says at the next login or renewal. */
-    bool is_reserved;            /* A command is changing this person's status; other such commands must wait. */
+    /* Whether the identity provider reports the person as a group member at the next login or renewal. */
+    bool is_in_group;
+    bool is_reserved; /* A command is changing this person's status; other such commands must wait. */
 };
 
 /* A grant according to the committed history. */
@@ -55,12 +56,12 @@ struct known_grant {
     struct grant_id id;
     char id_text[GRANT_ID_TEXT_SIZE];
     char subject[NAME_SIZE], policy[NAME_SIZE];
-    char resource[NAME_SIZE];     /* A path that only this grant, its ancestors and their extensions allow. */
-    struct person *person;        /* Whom the subject names; NULL for a helper. */
+    char resource[NAME_SIZE]; /* A path that only this grant, its ancestors and their extensions allow. */
+    struct person *person;    /* The person that the subject names; NULL for the helper that receives derived grants. */
     struct known_grant *parent;   /* NULL unless it is derived. */
     struct known_grant *original; /* The first grant of its chain of extensions, possibly itself. */
     struct known_grant *task;     /* The first grant of its task; NULL outside of a task. */
-    bool is_task_root;            /* Revoking it revokes the task. */
+    bool is_task_root;            /* Revoking this grant revokes its whole task. */
     bool is_extended;
     enum grant_state state;
     int64_t deadline_ms;
@@ -68,35 +69,36 @@ struct known_grant {
     uint32_t n_children;
     int64_t deadline_us; /* The latest true time to which `deadline_ms` can correspond. */
     uint64_t requested_revision, ended_revision;
-    uint64_t barrier;                     /* The id of the barrier of its end; 0 if there is none. */
-    int64_t requested_us, ended_us;       /* `ended_us` is FOREVER while it is live. */
-    bool was_checked;                     /* A point that only answers checks has permitted it. */
-    bool is_reserved;                     /* A command is working on it; another one must not lock it. */
-    bool is_from_old_epoch;               /* The cluster was restored after it was requested. */
+    uint64_t barrier;               /* ID of the barrier that was opened when the grant ended; 0 if there is none. */
+    int64_t requested_us, ended_us; /* `ended_us` is FOREVER while it is live. */
+    bool was_checked;               /* A POINT_CHECKER, which cannot terminate sessions, has permitted the grant. */
+    bool is_reserved;       /* A command is in progress for this grant, so no other command may lock its resource. */
+    bool is_from_old_epoch; /* The cluster was restored after this grant was requested. */
     const struct command_run *revoked_by; /* The first successful command that covers it permanently. */
 };
 
 /* --- Enforcement points and resources --- */
 
 enum point_kind {
-    POINT_RELAY,       /* Only forwards data, so no work continues while its process is dead or frozen. */
-    POINT_PROXY,       /* Connections die with its process, but a statement at the server runs until it is cancelled. */
-    POINT_AGENT,       /* Connections belong to another program and outlive it; its successor finds them. */
-    POINT_PROVISIONER, /* Creates a role for each active grant. Roles outlive it and never expire by themselves. */
-    POINT_GATEWAY,     /* Forwards tool calls to a server, which it can only ask to stop. */
-    POINT_CHECKER,     /* Only answers checks. */
+    POINT_RELAY, /* Only forwards data, so no work continues while its process is dead or frozen. */
+    POINT_PROXY, /* Connections die with its process, but a statement at the server runs until it is cancelled. */
+    POINT_AGENT, /* Connections belong to another program and outlive the agent. The agent's next process finds them. */
+    /* Creates a role for each active grant. Roles outlive the provisioner's process and never expire by themselves. */
+    POINT_PROVISIONER,
+    POINT_GATEWAY, /* Forwards tool calls to a server, which it can only ask to stop. */
+    POINT_CHECKER, /* Only answers access checks, and cannot terminate sessions. */
     POINT_KINDS
 };
 
-/* A place at which an enforcement point runs, with the files that survive its restarts. */
+/* An enforcement point across all its processes, with the state that survives a restart. */
 struct enforcement_point {
     char name[16];
-    char id[NAME_SIZE]; /* Of its latest instance: the name, possibly with a suffix. */
+    char id[NAME_SIZE]; /* ID of the latest instance: `name`, possibly with a suffix. */
     enum point_kind kind;
     struct host *host;
     struct host *spare_host; /* Where a replacement starts; NULL until one is needed. */
     uint32_t lease_ms, terminate_timeout_ms;
-    uint32_t max_work_ms;      /* 0: its work has no maximum duration. */
+    uint32_t max_work_ms;      /* Maximum duration of a statement or tool call; 0 for no limit. */
     uint32_t max_stale_ms;     /* How long it keeps sessions after its lease has expired. */
     struct instance *instance; /* The latest process, which may be dead. */
     struct lapse_guard_history history;
@@ -113,18 +115,21 @@ struct instance {
     struct process *process;
     struct lapse_guard *guard; /* NULL before it is open, and from the start of lapse_guard_close. */
     const char *area;          /* Its scope is all resources below this path. */
-    uint32_t locations;        /* A set of bits. It creates and finds work only there. */
-    uint8_t process_id[16];    /* The ID by which the cluster recognizes the process. */
+    /* Bit set of the locations (servers) at which this instance opens accesses and scans for them. */
+    uint32_t locations;
+    uint8_t process_id[16]; /* The ID by which the cluster recognizes the process. */
     bool has_exited_cleanly;
     bool is_stopping;
     int64_t ended_us;       /* FOREVER while it runs. */
     int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
     int64_t lease_seen_us;  /* Last time at which it was seen to hold a lease. */
-    uint32_t guard_calls;   /* Threads inside of a function of the guard, which must not be closed meanwhile. */
+    /* Number of threads that are in a call to the guard. The guard must not be closed meanwhile. */
+    uint32_t guard_calls;
     struct thread_queue changed;
 };
 
-/* A connection, a database role or a tool call: what really exists at a resource. The oracle judges by this alone. */
+/* A connection, a database role or a tool call that really exists at a resource. The oracle uses only these objects to
+ * determine whether access has ended. */
 struct access {
     uint32_t number; /* Its index in world.accesses. */
     struct enforcement_point *point;
@@ -132,14 +137,15 @@ struct access {
     struct known_session *session;   /* Its latest session; NULL if it was never admitted. */
     struct known_grant *grant;       /* The grant under which it runs; changes when the session moves. */
     const struct known_login *login; /* The login that was presented, or NULL. */
-    bool has_statement;              /* Behind a proxy, the server works for it without further traffic. */
+    /* The access has a running statement, which the server continues without further traffic through the proxy. */
+    bool has_statement;
     int64_t opened_us;
-    int64_t closed_us;      /* When it ceases to exist, unless it is terminated earlier. */
-    int64_t stuck_until_us; /* It cannot be terminated before this time. */
+    int64_t closed_us;      /* Time at which the access closes by itself, or at which it was terminated. */
+    int64_t stuck_until_us; /* The access cannot be terminated before this time. */
     struct thread_queue changed;
 };
 
-/* An instance's responsibility for an access. Each successor that adopts the access has a session of its own. */
+/* A guard's session for an access. Each later instance that adopts the access creates a session of its own. */
 struct known_session {
     char description[NAME_SIZE];
     struct access *access;
@@ -148,17 +154,18 @@ struct known_session {
     struct lapse_guard_session *handle;    /* NULL after the instance has released it. */
     bool must_end;                         /* The guard has requested its termination, or the instance is stopping. */
     bool is_abandoned;                     /* The instance has released it without verifying its termination. */
-    bool has_start_record, has_end_record; /* In the audit log. */
+    bool has_start_record, has_end_record; /* Whether the audit log has the session's start and end. */
 };
 
 /* --- Commands that end access --- */
 
 enum coverage {
-    COVERS_GRANT,         /* A grant with its extensions and descendants, and its task if it is the task's root. */
-    COVERS_ONE_GRANT,     /* A grant with its descendants. Another policy may still allow its extensions. */
-    COVERS_SUBJECT,       /* The existing grants of one subject name. */
-    COVERS_PERSON,        /* Everything of a person, under all names. */
-    COVERS_PERSON_GRANTS, /* The same, and all grants that derive from the person's grants or belong to their tasks. */
+    COVERS_GRANT,     /* A grant with its extensions and descendants, and its task if it is the task's root. */
+    COVERS_ONE_GRANT, /* A grant with its descendants. Another policy may still allow its extensions. */
+    COVERS_SUBJECT,   /* The existing grants of one subject name. */
+    COVERS_PERSON,    /* All access of a person, under all of the person's names. */
+    /* Like COVERS_PERSON, plus all grants that derive from the person's grants or belong to the person's tasks. */
+    COVERS_PERSON_GRANTS,
     COVERS_RESOURCE,
     COVERS_LOGIN,
     COVERS_ACCESS
@@ -168,8 +175,8 @@ enum coverage {
 struct command_run {
     enum feature kind;
     enum coverage coverage;
-    struct known_grant *grant;   /* The command's argument is this grant, its subject, its person or its resource, */
-    const struct access *access; /* or this access, or its login. */
+    struct known_grant *grant;   /* The command's target is this grant, or its subject, person or resource. */
+    const struct access *access; /* The target of a command that ends one session or one login. */
     int64_t began_us;
     uint64_t barrier; /* The barrier of a failed command; 0 if it has none. */
     bool is_in_force; /* It succeeded, and its lock (if any) has not been lifted. */
@@ -196,7 +203,7 @@ extern struct world {
     uint32_t n_sessions;
     struct fault faults[FAULTS_MAX];
     uint32_t n_faults;
-    uint32_t n_operators;    /* Threads that are in commands_run. */
+    uint32_t n_operators;    /* Number of threads that are in commands_run. */
     int64_t active_until_us; /* Users, operators and faults begin nothing new after this time. */
 } world;
 

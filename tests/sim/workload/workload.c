@@ -1,4 +1,4 @@
-/* Number of recent grants that operations refer to, after the first commands have assigned the roles. */
+/* Number of recent grants from which operations choose their target. */
 #include "tests/sim/workload/workload.h"
 
 #include <inttypes.h>

@@ -77,7 +77,8 @@ static void submit_value(struct sim_node *node, struct command command, struct s
     buf_free(value);
 }
 
-/* Reports a scan. The report has a session if a revocation of one grant is in progress. */
+/* Submits an exposure report for a completed scan. It lists one unverified session if the revocation of a grant is in
+ * progress. */
 static void report_exposures(struct sim_node *node)
 {
     const struct store *store = replica_store(node->replica);
@@ -133,7 +134,8 @@ static void attest_exposure(struct sim_node *node)
     submit_value(node, command, slice_str("user:operator"), &value);
 }
 
-/* Until the faults end, some receipts are left for a later command, so that barriers stay open across faults. */
+/* Submits receipts for open barriers. Until the faults end, some receipts are left for a later command, so that
+ * barriers stay open across faults. */
 static void submit_receipts(struct sim_node *node)
 {
     struct sim *sim = node->sim;
@@ -161,7 +163,7 @@ static void submit_receipts(struct sim_node *node)
     buf_free(&receipts);
 }
 
-/* Runs on the node's loop. */
+/* Submits a random enforcement command. Runs on the node's loop. */
 static void submit_next(struct sim_node *node, void *arg, uint64_t tag)
 {
     (void)arg;

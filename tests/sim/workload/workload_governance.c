@@ -105,7 +105,7 @@ static void draw_roles(struct sim *sim, struct workload_op *op)
     op->command.set_roles.roles = sim_chance(sim, 700000) ? ROLE_REQUESTER | ROLE_APPROVER : 0;
 }
 
-/* Chooses the kind and writes the target to op->member. */
+/* Returns a random kind of lock, and writes its target to op->member. */
 static enum lock_kind draw_lock(struct sim *sim, struct workload_op *op)
 {
     static const char *const resources[] = {"db/r0", "db/r1", "db/r2", "db/r4/*", "db/r4/x", "db/*", "db/r5/*"};
@@ -179,7 +179,8 @@ static void draw_target(struct governance *governance, struct workload_op *op)
         command->close_campaign.name = name_object(op, "c", sim_below(sim, CAMPAIGNS));
         break;
     case COMMAND_SET_LIFECYCLE:
-        /* A threshold of one mover, so that holds open with so few users. */
+        /* Set the threshold to one mover, so that mass revocations await confirmation even with the few users of this
+         * workload. */
         command->set_lifecycle.settings = slice_str("\x08\x01");
         break;
     case COMMAND_PREFER_LEADER: /* Up to three consecutive nodes of the sequence 3, 1, 2, 3, 1. */

@@ -34,7 +34,7 @@ void logins_next(struct logins *logins, struct workload_op *op);
 /* Completes the operation. */
 void logins_fill(struct logins *logins, struct workload_op *op);
 void logins_succeeded(struct logins *logins, const struct workload_op *op);
-/* Chooses whether the caller presents a login key. */
+/* Randomly adds a recent login key of the caller to the operation. */
 void logins_call(const struct logins *logins, struct workload_op *op);
 
 #endif

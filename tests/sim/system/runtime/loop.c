@@ -15,7 +15,8 @@ struct handle {
     void (*callback)(uv_handle_t *uv);
     bool is_active;
     TAILQ_ENTRY(handle) entry; /* In `timers`, `watchers` or `closing`. */
-    uint64_t started_in;       /* A handle does not run in the phase in which it was started. */
+    /* The loop phase in which the handle was started. The handle does not run until a later phase. */
+    uint64_t started_in;
     uint64_t due_ms, repeat_ms;
     struct loop_io wake_up;
 };
@@ -306,7 +307,7 @@ static void run_timers(struct loop *loop)
     }
 }
 
-/* A callback may stop any watcher, so the search restarts after each one. */
+/* Runs the active watchers of one type. A callback may stop any watcher, so the search restarts after each callback. */
 static void run_watchers(struct loop *loop, uv_handle_type type)
 {
     loop->phase++;
@@ -321,7 +322,8 @@ static void run_watchers(struct loop *loop, uv_handle_type type)
     }
 }
 
-/* Even a poll that does not wait takes some time; otherwise a busy loop would stop the clock. */
+/* Waits for I/O or the next timer, and runs the I/O callbacks. Even a poll that does not wait takes some virtual time,
+ * because a busy loop would otherwise stop the clock. */
 static void poll_for_io(uv_loop_t *uv)
 {
     struct loop *loop = get_loop(uv);

@@ -22,7 +22,7 @@
 #define CONGESTED_SEGMENT_US (4 * MILLISECOND)
 
 struct tls_identity {
-    struct stream_peer peer; /* What the other end of a connection learns. */
+    struct stream_peer peer; /* The identity that the other end of a connection receives. */
 };
 
 struct tls_listener {
@@ -314,7 +314,8 @@ static void announce_connection(struct socket *socket)
     }
 }
 
-/* As in TLS 1.3, the client is done after the server's flight, and the server after the client's second flight. */
+/* Processes one byte of the simulated handshake. As in TLS 1.3, the client is done after the server's flight, and the
+ * server after the client's second flight. */
 static void receive_handshake(struct socket *socket)
 {
     memmove(socket->unread.data, socket->unread.data + 1, --socket->unread.len);

@@ -19,8 +19,8 @@
 #include "tests/sim/system/runtime/wrap.h"
 #include "tests/sim/virtual_disk.h"
 
-/* These two files keep the state of a process in static variables. They are compiled here so that platform_init can give
- * each simulated process its own copy. */
+/* The two .c files below keep the state of a process in static variables. They are included here so that platform_init
+ * can give each simulated process its own copy. */
 #include "client/lib/guard/guard_reaper.c"
 #include "proto/api/health.c"
 
@@ -84,7 +84,7 @@ static struct directory {
 } directories[DIRECTORIES_MAX];
 
 static const struct disk_ops *virtual_ops;
-static struct disk_ops slow_ops; /* The same, but a sync takes time and the disk outlives its process. */
+static struct disk_ops slow_ops; /* Like virtual_ops, but a sync takes time and the disk outlives its process. */
 
 static lapse_result sync_slowly(struct disk *disk, struct disk_file *file, struct lapse_error *error)
 {
@@ -193,7 +193,7 @@ WRAP(void, log_write, (enum log_level level, const char *message, const struct l
     if (!sim_is_tracing())
         return;
     line[log_format_line(level, message, fields, line) - 1] = '\0';
-    sim_trace("log:%s", strchr(line, ' ')); /* The first word is the real time. */
+    sim_trace("log:%s", strchr(line, ' ')); /* Omit the first word, which is the real time. */
 }
 
 WRAP(void, log_queue_write, (enum log_level level, const char *message, const struct log_field *fields))
@@ -221,7 +221,7 @@ void platform_init(void)
     slow_ops.destroy = keep_disk;
 
     process_register_global(metrics, sizeof metrics);
-    process_register_global(&shared, sizeof shared);           /* guard_reaper.c */
-    process_register_global(&serving_now, sizeof serving_now); /* health.c */
+    process_register_global(&shared, sizeof shared);           /* `shared` is defined in guard_reaper.c. */
+    process_register_global(&serving_now, sizeof serving_now); /* `serving_now` is defined in health.c. */
     process_register_global(&list, sizeof list);
 }

@@ -13,12 +13,14 @@
 #include "base/minmax.h"
 #include "base/check.h"
 
-/* The product keeps large messages on the stack. Pages that are never touched cost nothing. */
+/* Stack size of a simulated thread. It is large because the product keeps large messages on the stack. Pages that are
+ * never touched use no memory. */
 #define STACK_BYTES (2u << 20)
 #define GUARD_PAGE_BYTES 65536u
 #define GLOBALS_MAX 8u
 
-/* AddressSanitizer must be notified of each change of stack. These are NULL in a program without it. */
+/* AddressSanitizer must be notified of each change of stack. These functions are NULL in a build without
+ * AddressSanitizer. */
 #pragma weak __sanitizer_start_switch_fiber
 #pragma weak __sanitizer_finish_switch_fiber
 
@@ -67,7 +69,7 @@ static struct {
     } globals[GLOBALS_MAX];
     uint32_t n_globals;
     struct buf initial_globals;
-    struct process *globals_owner; /* The process whose values are in the variables. */
+    struct process *globals_owner; /* The process whose values are currently in the registered global variables. */
 } sim;
 
 /* --- The run --- */
@@ -75,7 +77,8 @@ static struct {
 void sim_init(uint64_t seed, int trace_fd)
 {
     sim.prng.state = seed;
-    sim.prng.state = prng_next(&sim.prng); /* Otherwise consecutive seeds would share part of their sequence. */
+    /* Scramble the seed, because consecutive seeds would otherwise share part of their sequence. */
+    sim.prng.state = prng_next(&sim.prng);
     sim.trace_fd = trace_fd;
     buf_init(&sim.initial_globals, SIZE_MAX);
 }
@@ -370,7 +373,8 @@ struct thread *thread_spawn(void (*run)(void *arg), void *arg)
     CHECK(getcontext(&thread->context) == 0);
     thread->context.uc_stack = (stack_t){.ss_sp = thread->stack, .ss_size = STACK_BYTES};
     makecontext(&thread->context, run_thread, 0);
-    /* Only makecontext needs the stack. AddressSanitizer would clear its shadow memory at each swapcontext. */
+    /* Clear uc_stack, which only makecontext needs. Otherwise AddressSanitizer would clear the stack's shadow memory at
+     * each swapcontext. */
     thread->context.uc_stack = (stack_t){0};
     schedule_thread(thread);
     return thread;

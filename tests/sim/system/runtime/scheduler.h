@@ -23,7 +23,7 @@
 #define HOSTS_MAX 24u
 
 struct host {
-    char name[16]; /* Also its network address. */
+    char name[16]; /* The host name, which is also its network address. */
     uint32_t index;
     uint32_t region;
     uint32_t boots;    /* Number of reboots so far. */
@@ -94,7 +94,8 @@ struct process *process_current(void);
 void process_kill(struct process *process);
 /* Acts like SIGSTOP or SIGCONT. Has no effect on a dead process. */
 void process_set_paused(struct process *process, bool is_paused);
-/* Registers what the kernel does when the current process dies, such as closing a socket. */
+/* Registers a cleanup that runs when the current process dies. It simulates work of the kernel, such as closing a
+ * socket. */
 void process_on_exit(void (*cleanup)(void *arg), void *arg);
 /* Gives each process its own copy of a global variable. Must be called before the first process_start. */
 void process_register_global(void *address, size_t size);
