@@ -4,32 +4,33 @@
 #ifndef LAPSE_BASE_LIMITS_H
 #define LAPSE_BASE_LIMITS_H
 
-/* Maximum length of a principal. SPIFFE allows 2048, but real identities stay below 256, and every grant holds
- * several. */
+/* Maximum length of a principal. SPIFFE allows 2048 bytes, but real identities stay below 256, and every grant stores
+ * several principals. */
 #define LIMIT_PRINCIPAL 256
 /* Maximum length of a grant's subject. */
 #define LIMIT_SUBJECT 256
 /* Maximum length of a grant's resource. */
 #define LIMIT_RESOURCE 256
-/* Maximum number of local domains. A longer list is probably a mistake, because the same user name must denote the same
- * person in all of them. */
+/* Maximum number of local domains, which are the domains whose user@domain names are shortened to user:NAME. A longer
+ * list is probably a mistake, because a user name must denote the same person in all of these domains. */
 #define LIMIT_LOCAL_DOMAINS 8
 /* Maximum length of a domain name. */
 #define LIMIT_DOMAIN 253
-/* Maximum length of the resource in a check, which may be a file below a granted subtree. A file name has up to 255
- * bytes, and each non-ASCII byte takes three characters. */
+/* Maximum length of the resource in an access check, which may be a file below a granted directory. A file name has up
+ * to 255 bytes, and each non-ASCII byte is escaped as three characters. */
 #define LIMIT_PATH 2048
 /* Maximum length of an action's name. */
 #define LIMIT_ACTION 32
 /* Maximum number of actions in one grant. */
 #define LIMIT_ACTIONS 16
-/* Maximum length of a justification: enough for a sentence and a link, and small enough to store a million. */
+/* Maximum length of a request's justification: enough for a sentence and a link, and small enough to keep a million
+ * grants in memory. */
 #define LIMIT_JUSTIFICATION 1024
 /* Maximum length of the reason for a decision, revocation or other change. */
 #define LIMIT_REASON 512
 /* Maximum length of a ticket reference. */
 #define LIMIT_TICKET 128
-/* Maximum length of a task's name. */
+/* Maximum length of the name of a task, which groups the grants of one job. */
 #define LIMIT_TASK 128
 /* Maximum length of the name of a policy, rule, eligibility, issuer or similar object. */
 #define LIMIT_POLICY 64
@@ -39,14 +40,14 @@
 #define LIMIT_APPROVALS 8
 /* Maximum number of source networks to which a grant is bound. */
 #define LIMIT_NETWORKS 8
-/* Maximum length of a network in CIDR notation, which is that of the longest IPv6 network. */
+/* Maximum length of a network in CIDR notation. The longest IPv6 network fits exactly. */
 #define LIMIT_NETWORK 43
 /* Maximum number of approval steps of one request. */
 #define LIMIT_STEPS 4
-/* Maximum length of the space-separated principal patterns of one approval step, or of the reviewers. Every grant
- * stores them. */
+/* Maximum length of the space-separated principal patterns that select the approvers of one approval step, or the
+ * reviewers of a break-glass grant. Every grant stores a copy of its patterns. */
 #define LIMIT_STEP_PATTERNS 512
-/* Maximum length of a caller's idempotency key. */
+/* Maximum length of the request_id (idempotency key) that a caller sends. */
 #define LIMIT_REQUEST_ID 64
 /* Size of the queue for per-call log lines, which holds one second of lines at 4,000 calls per second. Lines that do
  * not fit are dropped. */
@@ -57,41 +58,43 @@
 #define LIMIT_PENDING_MS_MAX (7LL * 24 * 3600 * 1000)
 /* Maximum use count that a grant may specify. */
 #define LIMIT_USES_MAX 1000000000u
-/* Maximum number of role bindings. */
+/* Maximum number of role assignments. Each assignment gives roles to one principal, prefix or group. */
 #define LIMIT_ROLE_BINDINGS 4096u
-/* Default lifetime of a standing binding of the role approver, operator or auditor. */
+/* Default lifetime of a direct assignment of the role approver, operator or auditor. */
 #define LIMIT_ROLE_EXPIRY_MS_DEFAULT (365LL * 24 * 3600 * 1000)
-/* Maximum number of due timers, or grants of a bulk revocation, that one ADVANCE command processes, so that a million
- * of them cannot block the event loop. A full batch takes 2 ms in the store, and 10 ms including event delivery and
- * auditing when three nodes share two cores. A batch of twice the size delays other writes twice as long and finishes
- * no sooner. raft/time/throttle.h chooses the actual size. */
+/* Maximum number of expired timers, or grants of a bulk revocation, that one ADVANCE command (the leader's command for
+ * background work) processes. The limit keeps a million expiries from blocking the event loop. A full batch takes 2 ms
+ * in the store, and 10 ms including event delivery and auditing when three nodes share two cores. A batch of twice the
+ * size delays other writes twice as long and finishes no sooner. raft/time/throttle.h chooses the actual size. */
 #define LIMIT_ADVANCE_BATCH 1000u
 /* Maximum length of a cluster's name, including its unique id. */
 #define LIMIT_CLUSTER 128
 /* Latest supported time (the year 4199). Later times are rejected or clamped, so that every time and revision of a
  * grant fits in six bytes. */
 #define LIMIT_TIME_MS_MAX ((1LL << 46) - 1)
-/* Maximum depth of derived grants. Each check of a derived grant examines its ancestors. */
+/* Maximum depth of a chain of derived (delegated) grants. Each check of a derived grant examines its ancestors. */
 #define LIMIT_GRANT_DEPTH 8u
-/* Maximum number of descendants that end in the same command as their ancestor. The next ADVANCE command continues with
- * the remaining ones. */
+/* Maximum number of derived grants that end in the same command as the grant from which they derive. The leader's next
+ * ADVANCE command ends the remaining derived grants. */
 #define LIMIT_CASCADE 256u
-/* Maximum size of one snapshot record. The largest record is a grant with every field full, about 12 KiB. */
+/* Maximum size of one snapshot record. The largest record is a grant with every field at its maximum length, about 12
+ * KiB. */
 #define LIMIT_SNAPSHOT_RECORD (32u * 1024)
-/* Maximum number of registered enforcement points. Disconnected instances stay registered for a while, so this exceeds
- * the number of connected instances. */
+/* Maximum number of registered enforcement points. A disconnected point stays registered for a while, and counts
+ * against this limit. */
 #define LIMIT_POINTS 131072u
 /* Maximum number of registered enforcement points of one principal. */
 #define LIMIT_POINTS_PER_PRINCIPAL 4096u
 /* Maximum length of an enforcement point's id. */
 #define LIMIT_POINT_ID 64
-/* Maximum number of resources in one catalog. */
+/* Maximum number of resources in one catalog, which is the list of resources that a proxy or provisioner serves. */
 #define LIMIT_CATALOG_ENTRIES 8u
-/* Maximum number of actions of one catalog entry. */
+/* Maximum number of actions that a proxy or provisioner can list for one resource in its catalog. */
 #define LIMIT_CATALOG_ACTIONS 16u
 /* Maximum length of the address at which clients reach the resource behind an enforcement point. */
 #define LIMIT_POINT_ADDRESS 256
-/* Maximum number of patterns in the scope of an enforcement point or enforcer. */
+/* Maximum number of resource patterns in the scope of an enforcement point, or of a principal with the role
+ * enforcer. */
 #define LIMIT_SCOPE_PATTERNS 8
 /* Maximum length of a scope's space-separated patterns. */
 #define LIMIT_SCOPE 1024
@@ -101,14 +104,17 @@
 #define LIMIT_LEASE_MS_DEFAULT 3000u
 /* Longest lease of an enforcement point. */
 #define LIMIT_LEASE_MS_MAX 60000u
-/* Maximum time that a revocation waits beyond a lease for a machine that was paused together with its clocks. */
+/* Highest value of point.max-pause-ms. After an enforcement point's lease has expired, a revocation waits for this
+ * additional time, in case the point's machine was paused together with its clocks. */
 #define LIMIT_POINT_PAUSE_MS 10000u
-/* Maximum time that a revocation waits beyond a lease for an enforcement point to terminate its sessions. */
+/* Maximum time that a revocation waits, after an unresponsive enforcement point's lease has expired, for the point to
+ * terminate its sessions. */
 #define LIMIT_POINT_END_MS 10000u
-/* Maximum total time that a revocation waits for an enforcement point beyond its lease. */
+/* Maximum total time that a revocation waits for an unresponsive enforcement point after the point's lease has
+ * expired. */
 #define LIMIT_GRACE_MS_MAX (LIMIT_POINT_PAUSE_MS + LIMIT_POINT_END_MS)
-/* Maximum number of receipts that open barriers may wait for while few barriers are open: 32 revocations that concern
- * all enforcement points. */
+/* Maximum total number of receipts that open barriers may wait for: enough for 32 revocations that concern all
+ * enforcement points. Once LIMIT_BARRIERS_OPEN_FEW barriers are open, LIMIT_RECEIPTS applies instead. */
 #define LIMIT_RECEIPTS_OPEN (32 * LIMIT_POINTS)
 /* Maximum length of the reason in a receipt. */
 #define LIMIT_RECEIPT_REASON 256
@@ -124,50 +130,55 @@
 #define LIMIT_SESSION_DESCRIPTION 256
 /* Maximum length of an enforcement point's record of what a session did. */
 #define LIMIT_SESSION_RECORD 512
-/* Maximum length of the explanation of why callers can bypass an enforcement point. */
+/* Maximum length of an advisory, which is an enforcement point's note that explains why clients can bypass the
+ * point. */
 #define LIMIT_ADVISORY 128
-/* Maximum number of grants in one batch of use records: about 7 KiB (docs/design/audit.md#use-records). */
+/* Maximum number of grants in one report of grant usage, which then takes about 7 KiB
+ * (docs/design/audit.md#use-records). */
 #define LIMIT_USE_BATCH 128u
-/* Maximum number of grants for which an enforcement point or node buffers use records. Each takes about 100 bytes. */
+/* Maximum number of grants whose unreported usage an enforcement point or node buffers. Each grant takes about 100
+ * bytes. */
 #define LIMIT_USE_LEDGER 1048576u
-/* Time within which the first use of a grant is reported. The interval doubles with each further record. */
+/* Time from the first use of a grant until an enforcement point reports that use. The interval doubles with each
+ * further report about the grant. */
 #define LIMIT_USE_PAUSE_MS_MIN 1000
-/* Maximum time that a guard or node waits during shutdown for its last use records to be stored. */
+/* Maximum time that a guard or node waits during shutdown for its last reports of grant usage to be stored. */
 #define LIMIT_USE_CLOSE_MS 3000
-/* Maximum duration of one call. It bounds `--timeout`, liblapse and nodes. A revocation may wait this long for
- * enforcement points. */
+/* Maximum duration of one API call, in `--timeout`, in liblapse and on nodes. It also bounds how long a revocation
+ * waits for enforcement points. */
 #define LIMIT_CALL_MS 3600000u
 /* Maximum number of bulk revocations in progress. */
 #define LIMIT_BULK_REVOCATIONS 64u
 /* Maximum encoded size of one policy, lock or other object. It must fit into a command, an event and a snapshot
  * record. */
 #define LIMIT_OBJECT_BYTES (18u * 1024)
-/* Maximum length of an object's name. */
+/* Maximum length of the name under which the store keeps a policy, lock, login or other object. */
 #define LIMIT_OBJECT_NAME 321
 /* Maximum number of policies. */
 #define LIMIT_POLICIES 256u
 /* Maximum number of rules in one policy. */
 #define LIMIT_RULES_PER_POLICY 128u
-/* Maximum number of a subject's grants that are examined for a policy's limits. A subject with more grants in the
- * window exceeds every limit. */
+/* Maximum number of one subject's grants that the store examines to enforce a policy's limits. A subject with more
+ * grants in the policy's time window is treated as exceeding all of those limits. */
 #define LIMIT_POLICY_GRANT_SCAN 10000u
-/* Maximum number of items in one Preview call. Each is evaluated like a request, and no further item is evaluated once
- * the call has examined LIMIT_POLICY_GRANT_SCAN grants. */
+/* Maximum number of pairs of resource and action in one Grants.Preview call. Each pair is evaluated like a request. The
+ * call skips the remaining pairs once it has examined LIMIT_POLICY_GRANT_SCAN grants. */
 #define LIMIT_PREVIEW_ITEMS 24u
 /* Maximum number of locks on subjects, resources and enforcement points. Locks on logins count against LIMIT_LOGINS. */
 #define LIMIT_LOCKS 4096u
-/* Maximum number of remembered logins, including those that were terminated early. An issuer gets at most half, and one
- * of its groups at most a third (store/lookup/login_shares.h). */
+/* Maximum number of stored logins, including logins that were terminated early. One OpenID issuer gets at most half of
+ * the limit. The workloads under one name prefix, such as a Kubernetes namespace, get at most a third
+ * (store/lookup/login_shares.h). */
 #define LIMIT_LOGINS 65536u
 /* Maximum lifetime of a login. */
 #define LIMIT_LOGIN_MS_MAX (7LL * 24 * 3600 * 1000)
-/* Maximum number of groups of one login. Every decision examines them. */
+/* Maximum number of groups that one login stores for its user. Every decision about the user examines these groups. */
 #define LIMIT_LOGIN_GROUPS 64
 /* Maximum length of a group's name, including "group:". */
 #define LIMIT_GROUP 128
 /* Maximum length of the authentication method that an issuer reports. */
 #define LIMIT_AUTHENTICATED_BY 128
-/* Maximum number of issuers. */
+/* Maximum number of issuers (OpenID providers). */
 #define LIMIT_ISSUERS 64u
 /* Maximum number of SCIM clients (docs/design/identity.md#leavers-and-scim). */
 #define LIMIT_SCIM_CLIENTS 16u
@@ -177,21 +188,24 @@
 #define LIMIT_SCIM_OVERLAP_MS_MAX (30LL * 24 * 3600 * 1000)
 /* Maximum length of a SCIM userName or displayName. */
 #define LIMIT_SCIM_NAME 256
-/* Maximum size of a SCIM user's other attributes, in JSON. */
+/* Maximum size of the JSON attributes that are stored for a SCIM user in addition to its names. */
 #define LIMIT_SCIM_ATTRIBUTES 4096u
-/* Maximum number of members that one command adds to or removes from a group. */
+/* Maximum number of members that one command adds to or removes from a SCIM group. */
 #define LIMIT_SCIM_MEMBERS_PER_COMMAND 128u
-/* Maximum number of member patterns of a campaign, and of resource patterns of a campaign or an eligibility. */
+/* Maximum number of resource patterns of an eligibility. It also limits the member patterns and the resource patterns
+ * of a recertification campaign. */
 #define LIMIT_ELIGIBILITY_PATTERNS 8u
-/* Maximum time that a policy may allow for a break-glass review. */
+/* Maximum time that a policy may allow between the activation of a break-glass grant and its review. */
 #define LIMIT_REVIEW_MS_MAX (7LL * 24 * 3600 * 1000)
-/* Maximum length of the stored error message of a refusal. */
+/* Maximum length of the error message that a node stores with a denial, for `lapse why`. */
 #define LIMIT_REFUSAL_MESSAGE 320
-/* Number of sets in which a guard keeps unreported refusals. The subject's name selects the set. */
+/* Number of hash buckets in which a guard keeps the denials that it has not yet reported to a node. The subject's name
+ * selects the bucket. */
 #define LIMIT_GUARD_REFUSAL_SETS 32u
-/* Minimum interval between two reports of one prober about the same probe target. */
+/* Minimum interval between two reports of one `lapse probe` about the same target. */
 #define LIMIT_PROBE_REPORT_MS 10000
-/* One principal's share of LIMIT_STANDING_SCANS, so that it cannot exhaust the capacity. */
+/* Maximum number of databases for which one principal reports standing access, so that it cannot exhaust
+ * LIMIT_STANDING_SCANS. */
 #define LIMIT_STANDING_SCANS_PER_PRINCIPAL 128u
 /* Maximum number of standing access findings of one database. */
 #define LIMIT_STANDING_FINDINGS_PER_SCAN 2048u
@@ -199,34 +213,39 @@
 #define LIMIT_STANDING_BATCH 64u
 /* Maximum size of one standing access report. */
 #define LIMIT_STANDING_REPORT_BYTES (12u * 1024)
-/* Maximum length of the displayed account name in a finding. Its other strings are bounded by LIMIT_REASON. */
+/* Maximum length of the displayed account name in a standing access finding. LIMIT_REASON bounds the finding's other
+ * strings. */
 #define LIMIT_STANDING_ACCOUNT 256
 /* Longest interval between two standing access reports of a database. */
 #define LIMIT_STANDING_EVERY_MS (24u * 3600 * 1000)
-/* How long a database's findings are kept without a new report. */
+/* How long the cluster keeps a database's standing access findings after the last report about that database. */
 #define LIMIT_STANDING_KEPT_MS (30LL * 24 * 3600 * 1000)
 /* Maximum number of webhooks. The cluster stores the delivery position of each. */
 #define LIMIT_HOOKS 64u
-/* Maximum length of a hold's name. The name and a principal together form an object's name. */
+/* Maximum length of the name of a hold, which is a mass revocation that awaits an operator's confirmation. This name
+ * and a principal together must fit into LIMIT_OBJECT_NAME. */
 #define LIMIT_HOLD_NAME 56
 /* Maximum length of an issuer's URL (docs/design/identity.md#identity-tokens). */
 #define LIMIT_ISSUER_URL 256
-/* Maximum length of the cluster's client id at an issuer. */
+/* Maximum length of the cluster's OAuth client id at an OpenID issuer. */
 #define LIMIT_CLIENT_ID 256
-/* Maximum length of a claim's name. */
+/* Maximum length of the name of a claim in an identity token. */
 #define LIMIT_CLAIM 128
-/* Maximum number of claims that are stored with a login and its grants. */
+/* Maximum number of an identity token's claims that are stored with the login and its grants. */
 #define LIMIT_KEPT_CLAIMS 8
-/* Number of revisions in one audit file: about 30 MB, whose indexes are built in 200 ms. */
+/* Number of revisions in one file of the audit database. A full file takes about 30 MB, and building its indexes takes
+ * 200 ms. */
 #define LIMIT_AUDIT_SEGMENT 65536u
-/* Maximum size of a change set. It is one command, which also holds the caller's name and login. */
+/* Maximum size of the change set that `lapse apply` sends. The change set must fit into one command, together with the
+ * caller's name and login. */
 #define LIMIT_CHANGE_BYTES (LIMIT_COMMAND_BYTES - 1024u)
-/* Maximum number of items in a change set. Each item is applied twice and rolled back once, and a role item examines
- * all bindings. */
+/* Maximum number of items in a change set of `lapse apply`. The store applies each item as a trial, rolls it back and
+ * applies it again. An item that changes roles examines all role assignments. */
 #define LIMIT_CHANGE_ITEMS 500u
-/* Maximum length of the description of a change set's source. */
+/* Maximum length of the text that describes where a change set of `lapse apply` comes from. */
 #define LIMIT_CHANGE_SOURCE 256u
-/* Maximum size of a command. The largest command is a request with every field full, about 16 KiB. */
+/* Maximum size of a command in the Raft log. The largest command is a grant request with every field at its maximum
+ * length, about 16 KiB. */
 #define LIMIT_COMMAND_BYTES (24u * 1024)
 /* Maximum number of commands in one Raft log entry. */
 #define LIMIT_ENTRY_COMMANDS 512u
@@ -240,21 +259,23 @@
 /* Timeout of a connection that is unauthenticated or whose principal has no role. Known callers authenticate within
  * milliseconds. */
 #define LIMIT_PENDING_CONNECTION_MS 10000u
-/* Default maximum number of bytes that one stream queues for sending. */
+/* Default maximum number of bytes that one network connection queues for sending. */
 #define LIMIT_STREAM_SEND (8u * 1024 * 1024)
-/* Queue size below which a blocked stream calls on_drain. */
+/* Size to which a blocked connection's send queue must shrink before the writer is notified (on_drain). */
 #define LIMIT_STREAM_LOW_WATER (64u * 1024)
-/* Time budget of one loop iteration for unbounded work, such as a client's messages or messages between loops. The
- * remaining work is deferred to later iterations. The budget is a small fraction of the shortest election timeout,
+/* Time budget of one event loop iteration for unbounded work, such as a client's messages or messages between loops.
+ * The remaining work is deferred to later iterations. The budget is a small fraction of the shortest election timeout,
  * because the same loop may send the leader's heartbeats. */
 #define LIMIT_TURN_NS (1000ull * 1000)
 /* Maximum size of a gRPC request message. */
 #define LIMIT_MESSAGE_IN (64u * 1024)
 /* Maximum size of a gRPC response message. The largest is a page of grants. */
 #define LIMIT_MESSAGE_OUT (4u * 1024 * 1024)
-/* Maximum size of a request in JSON, where a byte of a string may take six and each field carries its name. */
+/* Maximum size of a request in JSON. It exceeds the gRPC limit because an escaped byte may take six bytes and each
+ * field carries its name. */
 #define LIMIT_JSON_IN (8u * LIMIT_MESSAGE_IN)
-/* Maximum size of a response in JSON, where a byte of a string may take six and each field carries its name. */
+/* Maximum size of a response in JSON. It exceeds the gRPC limit because an escaped byte may take six bytes and each
+ * field carries its name. */
 #define LIMIT_JSON_OUT (8u * LIMIT_MESSAGE_OUT)
 /* Maximum size of the headers of a gRPC message or webhook delivery. */
 #define LIMIT_HEADER_BYTES (16u * 1024)
@@ -266,15 +287,18 @@
 #define LIMIT_CONFIG_LINE 640
 /* Maximum size of a metrics page. */
 #define LIMIT_METRICS_BYTES (512u * 1024)
-/* Maximum size of an HTTP/1.1 request body. A check request in JSON with every field full takes 2 KiB. */
+/* Maximum size of an HTTP/1.1 request body. A check request in JSON with every field at its maximum length takes 2
+ * KiB. */
 #define LIMIT_HTTP_BODY (16u * 1024)
-/* Maximum number of refusals that a task stores. Beyond it every request of the task needs manual approval. */
+/* Maximum number of denials that the cluster stores for one AI agent's task. After more denials, every request in the
+ * task needs manual approval. */
 #define LIMIT_TASK_REFUSALS 8u
 /* Maximum length of a task's description, and of the reason for its end. */
 #define LIMIT_TASK_TEXT 256
 /* Maximum length of the reason why a task's request needs manual approval. */
 #define LIMIT_TASK_MANUAL_APPROVAL_REASON 320
-/* Maximum pause that follows the end of a task. */
+/* Highest value of a task budget's `pause`, which is the time after the end of a task during which the same AI agent
+ * needs manual approval for a new task. */
 #define LIMIT_TASK_PAUSE_MS_MAX (24 * 3600 * 1000LL)
 
 #endif

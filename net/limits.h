@@ -6,11 +6,12 @@
 #define LIMIT_TLS_CHAIN_BYTES (32u * 1024)
 /* Maximum length of a host name. */
 #define LIMIT_RESOLVER_NAME 254
-/* Maximum number of host names in a process's DNS cache. Another name evicts the least recently used one. */
+/* Maximum number of host names in a process's DNS cache. When the cache is full, a new name evicts the least recently
+ * used name. */
 #define LIMIT_RESOLVER_NAMES 256
 /* Maximum number of addresses of one host name that are tried. Further addresses are ignored. */
 #define LIMIT_RESOLVER_ADDRESSES 8
-/* Maximum age of a cached address of a server that TLS does not authenticate. */
+/* Maximum age of a cached DNS result for a server that TLS does not authenticate. */
 #define LIMIT_RESOLVER_UNVERIFIED_MS 60000
 /* Maximum size of a PROXY protocol header of version 2, including its extensions. */
 #define LIMIT_PROXY_PROTOCOL_BYTES 4096u

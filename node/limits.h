@@ -4,20 +4,22 @@
 
 #include "base/limits.h"
 
-/* Maximum number of one principal's refused calls that are logged per minute. The others are counted. A hostile
- * principal therefore logs at most 30 MB a day. */
+/* Maximum number of one principal's rejected calls that are logged per minute. Further rejected calls are only counted,
+ * so a hostile principal causes at most 30 MB of logs a day. */
 #define LIMIT_REFUSALS_LOGGED 60u
-/* Maximum number of enforcement points in one lookup response. A client needs only one. */
+/* Maximum number of enforcement points that a node returns when a client looks up the points for a resource. A client
+ * needs only one point. */
 #define LIMIT_POINTS_FOUND 64u
-/* Time without a stream after which a point is deregistered, once its lease has expired. */
+/* Time for which an enforcement point must be disconnected before the leader deregisters it. Its lease must also have
+ * expired. */
 #define LIMIT_POINT_ABSENT_MS 60000u
 /* Maximum time by which a node's events may lag behind the cluster's commits before the node closes its watches. */
 #define LIMIT_WATCH_LAG_MS 2000
 /* Maximum number of watches and audit tails on one connection. It is below LIMIT_STREAMS_PER_CONNECTION, at which an
  * HTTP/2 client queues further calls without an error. */
 #define LIMIT_WATCHES_PER_CONNECTION 112u
-/* Maximum number of calls that wait for a barrier on one node, and of barriers that it follows for them (8 KiB each). A
- * further revocation takes effect, and returns PENDING at once. */
+/* Maximum number of calls that wait for a barrier on one node, and of the barriers that the node tracks for these calls
+ * (8 KiB each). A further revocation takes effect, but returns PENDING immediately. */
 #define LIMIT_BARRIER_WAITS 8192u
 /* Maximum number of connections to the SCIM port that have not sent a request. */
 #define LIMIT_SCIM_CONNECTIONS 256u
@@ -31,19 +33,20 @@
 #define LIMIT_SCIM_USER_BODY (64u * 1024)
 /* Maximum number of resources in one SCIM response. */
 #define LIMIT_SCIM_PAGE 200u
-/* Maximum number of refusal rows that a node keeps, one for each kind of refusal (typically 300 bytes). */
+/* Maximum number of distinct denials that a node stores for `lapse why` (typically 300 bytes each). Repeated denials
+ * share one row. */
 #define LIMIT_REFUSALS 4096u
-/* Maximum total length of the strings of one refusal row. */
+/* Maximum total length of the strings of one denial that a node stores for `lapse why`. */
 #define LIMIT_REFUSAL_BYTES 1536u
-/* Maximum number of refusal rows in one response. */
+/* Maximum number of stored denials that a node returns in one response to `lapse why`. */
 #define LIMIT_REFUSALS_FOUND 100u
-/* One principal's share of LIMIT_PAGES_HELD: sixty full pages. */
+/* Maximum memory for one principal's list responses and queued reports, out of LIMIT_PAGES_HELD: sixty full pages. */
 #define LIMIT_PAGES_HELD_PER_PRINCIPAL (128ull * 1024 * 1024)
-/* Maximum memory for pages of grants that are being built or are unread, and for enforcement points' reports that wait
- * for the log. */
+/* Maximum memory of a node for list responses that are being built or that clients have not read, and for enforcement
+ * points' reports that wait to enter the Raft log. */
 #define LIMIT_PAGES_HELD (512ull * 1024 * 1024)
-/* A page that reaches this size ends early, with a token for the rest, so that one more grant always fits in a
- * message. */
+/* Size at which a node ends a page of a list and returns a token for the next page. It is far enough below
+ * LIMIT_MESSAGE_OUT that the last grant always fits. */
 #define LIMIT_PAGE_BYTES (LIMIT_MESSAGE_OUT / 2)
 /* Maximum number of connections to a node's HTTP port. The port serves a scraper, load balancers and an operator, and
  * must withstand 500 unauthenticated connections a second that last half a second each. */
@@ -53,7 +56,8 @@
 /* Maximum memory of one HTTP/1.1 connection to a node. */
 #define LIMIT_HTTP_CONNECTION_BYTES (16u * 1024)
 /* Maximum number of connections to the login port that have not sent a request. It allows for slow handshakes while 500
- * other connections a second arrive. With four times as many, polling them would take longer than the handshakes. */
+ * other connections a second arrive. With a limit four times as high, polling the connections would take longer than
+ * the handshakes. */
 #define LIMIT_LOGIN_CONNECTIONS 256u
 /* Maximum number of connections to the login port that wait for their response (40 KiB each). */
 #define LIMIT_LOGIN_VISITS 1024u

@@ -10,13 +10,16 @@
 #define LIMIT_CONSOLE_CONNECTION_BYTES (64u * 1024)
 /* Idle timeout of a connection to the console. */
 #define LIMIT_CONSOLE_IDLE_S 75u
-/* Maximum number of users who are logged in to one console. Each needs two threads. */
+/* Maximum number of users who are logged in to one console. Each user needs two threads. */
 #define LIMIT_CONSOLE_SESSIONS 1000u
-/* Maximum number of unfinished logins of one browser, which are tabs that were left at the issuer's page. */
+/* Maximum number of unfinished console logins of one browser. Each tab that was left at the OpenID issuer's page counts
+ * as one. */
 #define LIMIT_CONSOLE_ATTEMPTS 8u
-/* Maximum size of the events that a browser has not read: a snapshot of about 50,000 grants. */
+/* Maximum size of the events that the console queues for a slow browser. It is enough for a snapshot of about 50,000
+ * grants. */
 #define LIMIT_CONSOLE_UNREAD_BYTES (64u * 1024 * 1024)
-/* Maximum size of the events that are kept for tabs that join later: minutes of a busy cluster. */
+/* Maximum size of the recent events that the console keeps for browser tabs that connect later: several minutes of
+ * events in a busy cluster. */
 #define LIMIT_CONSOLE_KEPT_BYTES (1024u * 1024)
 
 #endif

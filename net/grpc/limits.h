@@ -8,14 +8,15 @@
 #define LIMIT_CONTROL_FRAMES_PER_SECOND 1000u
 /* Maximum rate of stream resets by either side of one connection. */
 #define LIMIT_RESETS_PER_SECOND 100u
-/* Number of bytes that a call queues before its producer must wait. */
+/* Number of bytes that one gRPC call may queue for sending before the code that writes its messages must wait. */
 #define LIMIT_CALL_QUEUE (64u * 1024)
-/* Number of bytes that a connection queues before it accepts no new calls. Otherwise a client that requests pages and
- * reads none would hold 512 MiB. */
+/* Number of bytes that a connection may queue for sending before it accepts no new calls. Without this limit, a client
+ * that requests list pages and never reads them would occupy 512 MiB. */
 #define LIMIT_CONNECTION_QUEUE (16u * 1024 * 1024)
 /* Time after which the connection is closed if the client reads nothing of a finished response. */
 #define LIMIT_ANSWER_STALL_MS 30000u
-/* Longest silence on a plain HTTP stream. Proxies close a stream that is silent for a minute. */
+/* Idle time after which the server sends a keepalive on a stream of the JSON API. HTTP proxies close a stream that is
+ * idle for a minute. */
 #define LIMIT_STREAM_SILENCE_MS 15000u
 /* Timeout of a connection that has no calls and receives no frames. */
 #define LIMIT_CONNECTION_IDLE_MS 300000u

@@ -2,15 +2,17 @@
 #ifndef LAPSE_NET_TLS_LIMITS_H
 #define LAPSE_NET_TLS_LIMITS_H
 
-/* Maximum number of bytes that one stream reads or encrypts per loop iteration, which takes about 0.3 ms. */
+/* Maximum number of bytes that one TLS connection reads or encrypts per event loop iteration, which takes about 0.3
+ * ms. */
 #define LIMIT_STREAM_TURN (512u * 1024)
-/* Maximum number of TLS handshake steps per loop iteration. Each costs 0.1 to 0.4 ms, and unauthenticated peers can
- * trigger them. */
+/* Maximum number of TLS handshake steps per event loop iteration. Each step costs 0.1 to 0.4 ms, and unauthenticated
+ * peers can trigger steps. */
 #define LIMIT_HANDSHAKE_STEPS 8u
 /* Maximum number of connections accepted per loop iteration (40 us each), so that a connection flood cannot block the
  * loop. */
 #define LIMIT_ACCEPTS 16u
-/* Maximum number of TLS messages after the handshake (key updates, tickets) per 10 s. */
+/* Maximum number of TLS control messages (key updates, session tickets) that a peer may send per 10 s after the
+ * handshake. */
 #define LIMIT_TLS_CONTROL_MESSAGES 32u
 /* Maximum verification depth of a peer's certificate chain. */
 #define LIMIT_TLS_CHAIN_DEPTH 4

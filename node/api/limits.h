@@ -6,23 +6,28 @@
 #define LIMIT_POINT_PINGS_PER_SECOND 20u
 /* Maximum rate of messages of any kind on an enforcement point's stream. One message acknowledges a batch of events. */
 #define LIMIT_POINT_MESSAGES_PER_SECOND 5000u
-/* Maximum number of session and use reports of one stream that are in flight to the log. */
+/* Maximum number of session and usage reports from one enforcement point that a node has submitted to the Raft log and
+ * that are not committed yet. */
 #define LIMIT_POINT_WRITES 16u
-/* Maximum number of session and use reports of one stream that are queued, for example while the cluster has no
- * leader. */
+/* Maximum number of session and usage reports from one enforcement point that a node queues, for example while the
+ * cluster has no leader. */
 #define LIMIT_POINT_WRITES_WAITING 512u
-/* Maximum number of reports from all streams of an edge that are in flight to the log. Other callers' writes queue
- * behind them. While a thousand points reported continuously, the median of other calls was 51 ms with 256 and 7 ms
- * with 32 (three nodes on two cores, which handled 5,900 and 4,100 reports a second). */
+/* Maximum number of enforcement point reports that one edge thread (a node's thread for client connections) has
+ * submitted to the Raft log and that are not committed yet. Other callers' writes queue behind these reports. While a
+ * thousand points reported continuously, the median latency of other calls was 51 ms with a limit of 256, and 7 ms with
+ * 32. The three nodes on two cores handled 5,900 and 4,100 reports a second, respectively. */
 #define LIMIT_EDGE_POINT_WRITES 32u
-/* Number of exposure reports that one stream may send in a burst ahead of all other reports. Further ones wait for their
- * turn, and count as requests of the principal. */
+/* Number of exposure reports that one enforcement point may send in a burst with priority over all other reports.
+ * Further exposure reports have no priority, and count against the request rate of the point's principal. */
 #define LIMIT_POINT_URGENT_REPORTS 32u
-/* Rate at which a stream regains its `LIMIT_POINT_URGENT_REPORTS`. */
+/* Sustained rate at which one enforcement point may send exposure reports with priority, after the burst of
+ * LIMIT_POINT_URGENT_REPORTS. */
 #define LIMIT_POINT_URGENT_REPORTS_PER_SECOND 1u
-/* Time after its lease at which a stream without any message is closed. */
+/* A node closes an enforcement point's stream if the point has sent no message for one lease duration plus this
+ * time. */
 #define LIMIT_POINT_SILENT_MS 10000u
-/* Maximum time for which a stream waits, after its goodbye message, until its deregistration is committed. */
+/* Maximum time for which a node keeps an enforcement point's stream open after the point's Goodbye message, to wait
+ * until the deregistration is committed. */
 #define LIMIT_POINT_LEAVE_MS 3000u
 
 #endif

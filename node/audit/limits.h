@@ -2,12 +2,14 @@
 #ifndef LAPSE_NODE_AUDIT_LIMITS_H
 #define LAPSE_NODE_AUDIT_LIMITS_H
 
-/* Maximum size of the events that wait for the audit database: a minute of a busy cluster. Further events become a gap,
- * which is filled from another node (docs/design/audit.md#durability-and-gaps). */
+/* Maximum size of the events that wait to be written to the audit database: one minute of events in a busy cluster.
+ * Further events leave a gap in the database, which the node later fills from another node
+ * (docs/design/audit.md#durability-and-gaps). */
 #define LIMIT_AUDIT_QUEUE_BYTES (64u * 1024 * 1024)
 /* Maximum number of audit records in one transaction (50 ms). */
 #define LIMIT_AUDIT_BATCH 4096u
-/* Maximum number of gaps in a node's audit log. At the limit, new events are also missing until a gap is filled. */
+/* Maximum number of gaps (ranges of missing records) in a node's audit log. At the limit, the node stores no new events
+ * until it has filled a gap. */
 #define LIMIT_AUDIT_GAPS 64u
 /* Maximum number of queries that wait for the audit database. */
 #define LIMIT_AUDIT_JOBS 1024u
@@ -15,12 +17,12 @@
 #define LIMIT_AUDIT_FRAMES 64u
 /* Maximum number of audit records that are read for one grant. */
 #define LIMIT_AUDIT_EVIDENCE 100000u
-/* Maximum time for which a client's query may hold the audit database's reader. */
+/* Maximum time for which one client's query may occupy the thread that reads the audit database. */
 #define LIMIT_AUDIT_STATEMENT_MS 2000u
 /* Maximum number of public audit signing keys of nodes, including nodes that have left. */
 #define LIMIT_AUDIT_KEYS 64u
-/* Maximum number of audit signing keys of one node. Each lost disk causes a new key. Further keys are rejected, so that
- * one node cannot exhaust LIMIT_AUDIT_KEYS. */
+/* Maximum number of audit signing keys of one node. A node generates a new key whenever it has lost its disk. Further
+ * keys are rejected, so that one node cannot exhaust LIMIT_AUDIT_KEYS. */
 #define LIMIT_AUDIT_KEYS_PER_NODE 8u
 
 #endif

@@ -8,24 +8,28 @@
 /* Maximum duration, including extensions, of a grant for the role approver, operator or auditor, regardless of its
  * rule. */
 #define LIMIT_ROLE_GRANT_MS_MAX (24LL * 3600 * 1000)
-/* Maximum number of patterns in one list of a rule. */
+/* Maximum number of patterns in one list of a policy rule, such as its resources. */
 #define LIMIT_RULE_PATTERNS 32u
-/* Maximum length of the pattern for a justification or ticket. Matching takes time linear in the input. */
+/* Maximum length of the pattern that a policy rule requires a justification or ticket to match. Matching takes time
+ * linear in the input. */
 #define LIMIT_TEXT_PATTERN 128
-/* Maximum number of characters of a justification or ticket pattern with its repetitions expanded. Each input character
- * may be compared with each of them. */
+/* Maximum number of characters in a justification or ticket pattern after its repetitions are expanded. Matching may
+ * compare each input character with each pattern character. */
 #define LIMIT_TEXT_STATES 256u
-/* Longest time window of a policy's limits. Ended grants stay in memory for this long. */
+/* Longest time window over which a policy's limits count a subject's grants. It equals the time for which ended grants
+ * stay in memory. */
 #define LIMIT_POLICY_WINDOW_MS (3600LL * 1000)
-/* Maximum number of claim tests in one rule of an issuer. */
+/* Maximum number of conditions on token claims in one rule of an OpenID issuer. */
 #define LIMIT_CLAIM_TESTS 16u
-/* Maximum number of workload rules of one issuer. Each workload token is compared with all of them. */
+/* Maximum number of workload rules of one OpenID issuer. Each workload token is compared with all of these rules. */
 #define LIMIT_WORKLOAD_RULES 128u
 /* Maximum length of a stored claim as "NAME=VALUE". An image name with its digest fits. */
 #define LIMIT_KEPT_CLAIM 256
-/* Maximum number of helpers of one task. */
+/* Maximum number of helpers of one task. A helper is a subject, other than the task's AI agent, that has a grant in the
+ * task. */
 #define LIMIT_TASK_HELPERS 256u
-/* Maximum number of purposes that are distinguished for one resource. A resource with more matches any purpose. */
+/* Maximum number of distinct `purpose` values of the policy rules for one resource. If a resource has more, it is
+ * treated as having the same purpose as any resource that was denied in a task. */
 #define LIMIT_PURPOSES 8u
 
 #endif

@@ -4,7 +4,7 @@
 
 #include "store/limits.h"
 
-/* Default time after which a break-glass review is overdue. */
+/* Default time from the activation of a break-glass grant until its review is overdue. */
 #define LIMIT_REVIEW_MS_DEFAULT (24LL * 3600 * 1000)
 
 #endif

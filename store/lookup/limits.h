@@ -6,13 +6,14 @@
 
 /* Maximum number of live grants and open requests for the roles approver, operator and auditor. */
 #define LIMIT_ROLE_GRANTS 4096u
-/* One subject's share of LIMIT_ROLE_GRANTS, so that it cannot exhaust the capacity. */
+/* Maximum number of one subject's live grants and open requests for the roles approver, operator and auditor, so that
+ * one subject cannot exhaust LIMIT_ROLE_GRANTS. */
 #define LIMIT_ROLE_GRANTS_PER_SUBJECT 8u
 /* Maximum number of active logins. */
 #define LIMIT_LOGINS_LIVING 32768u
-/* Default of the lifecycle setting that limits how many movers lose access without confirmation. */
+/* Default of the lifecycle setting for how many movers may lose access without an operator's confirmation. */
 #define LIMIT_MOVERS_DEFAULT 5u
-/* Default of the lifecycle setting for how many people one SCIM client may disable within an hour without
+/* Default of the lifecycle setting for how many people one SCIM client may disable within an hour without an operator's
  * confirmation. */
 #define LIMIT_LEAVERS_DEFAULT 10u
 /* Default of the lifecycle setting for how long a disabled person keeps roles and eligibility. */

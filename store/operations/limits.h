@@ -2,32 +2,37 @@
 #ifndef LAPSE_STORE_OPERATIONS_LIMITS_H
 #define LAPSE_STORE_OPERATIONS_LIMITS_H
 
-/* Maximum size of one requester's live grants. A grant with every field full takes 20 KiB and a typical grant 500 bytes
- * (store/state/requesters.h), so one requester can have a million, a quarter of a full store. */
+/* Maximum memory for one requester's live grants. The largest possible grant takes 20 KiB and a typical grant 500 bytes
+ * (store/state/requesters.h). One requester can thus have a million typical grants, a quarter of LIMIT_LIVE_GRANTS. */
 #define LIMIT_REQUESTER_BYTES (512ull * 1024 * 1024)
 /* Maximum size of all ended grants that stay readable. */
 #define LIMIT_ENDED_BYTES (512ull * 1024 * 1024)
-/* When memory is short, a requester that holds more than one part in this many is rejected before the others, if it
- * holds at least LIMIT_MEMORY_SHARE_MIN. */
+/* When memory is short, the cluster first rejects requesters whose grants use more than 1/LIMIT_MEMORY_SHARE of the
+ * memory of all grants, and more than LIMIT_MEMORY_SHARE_MIN. */
 #define LIMIT_MEMORY_SHARE 8u
-/* Size below which LIMIT_MEMORY_SHARE does not apply to a requester. */
+/* Memory usage of a requester's grants up to which LIMIT_MEMORY_SHARE does not apply to that requester. */
 #define LIMIT_MEMORY_SHARE_MIN (1024ull * 1024)
-/* How long an ended grant stays readable. */
+/* How long a grant stays readable after it has ended. */
 #define LIMIT_ENDED_RETENTION_MS (3600LL * 1000)
 /* Maximum number of undecided requests of one requester. */
 #define LIMIT_PENDING_PER_REQUESTER 10000u
 /* Maximum number of idempotency keys that are remembered. A retry with a remembered request_id gets the first
  * outcome. */
 #define LIMIT_REQUEST_IDS 1000000u
-/* Maximum number of pairs of resource and action that one call evaluates. Each is evaluated like a request. */
+/* Maximum number of pairs of resource and action that one call evaluates to list the resources that a user may request.
+ * Each pair is evaluated like a request. */
 #define LIMIT_OFFERS_JUDGED 256u
-/* Maximum number of enforcer bindings that are examined to determine that no enforcement point serves a resource. */
+/* Maximum number of assignments of the role enforcer that a node examines to determine that no enforcement point serves
+ * a resource. With more assignments, the resource is not reported as missing. */
 #define LIMIT_CATALOG_BINDINGS 16u
-/* Maximum number of requests for one person who has never logged in. The first login processes all of them. */
+/* Maximum number of requests that wait for the first login of their subject, for each subject. That login activates or
+ * denies all of these requests. */
 #define LIMIT_WAITING_PER_PERSON 256u
-/* One requester's share of LIMIT_WAITING_PER_PERSON, so that it cannot exhaust the capacity. */
+/* Maximum number of one requester's requests that wait for the first login of the same subject, so that one requester
+ * cannot exhaust LIMIT_WAITING_PER_PERSON. */
 #define LIMIT_WAITING_PER_REQUESTER 16u
-/* Maximum number of open reviews of one requester, so that it cannot make break-glass unavailable to others. */
+/* Maximum number of open break-glass reviews of one requester, so that one requester cannot exhaust LIMIT_REVIEWS and
+ * block break-glass for other users. */
 #define LIMIT_REVIEWS_PER_REQUESTER 64u
 
 #endif

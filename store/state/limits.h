@@ -4,10 +4,10 @@
 
 /* How long an idempotency key is remembered. */
 #define LIMIT_REQUEST_ID_WINDOW_MS (600LL * 1000)
-/* Maximum number of users and groups of all SCIM clients. A client gets no more than it leaves free, which is half if
- * it is the only client. */
+/* Maximum number of users and groups of all SCIM clients. One client may use no more capacity than remains free, so a
+ * single client gets half. */
 #define LIMIT_SCIM_RESOURCES 262144u
-/* Maximum number of group memberships of all SCIM clients. It is shared like LIMIT_SCIM_RESOURCES. */
+/* Maximum number of group memberships of all SCIM clients. One client may use no more capacity than remains free. */
 #define LIMIT_SCIM_MEMBERS 524288u
 
 #endif

@@ -7,15 +7,19 @@
 /* Once half of LIMIT_TASKS is used, only a requester with fewer tasks than this may start another, so that one
  * requester cannot exhaust the capacity. */
 #define LIMIT_TASKS_FEW 8u
-/* Maximum number of tasks that one name carries. Each of its requests examines all of them. */
+/* Maximum number of tasks of which one principal is the AI agent or a helper. The store examines all of these tasks for
+ * each request by that principal. */
 #define LIMIT_TASKS_CARRIED 256u
-/* Maximum number of one task's refusals that are written to the log. */
+/* Maximum number of denials in one task that are written to the Raft log. */
 #define LIMIT_TASK_REFUSALS_RECORDED 100u
-/* Default pause that follows the end of a task. */
+/* Default of a task budget's `pause`, which is the time after the end of a task during which the same AI agent needs
+ * manual approval for a new task. */
 #define LIMIT_TASK_PAUSE_MS_DEFAULT (3600 * 1000LL)
-/* How long an ended task stays readable, unless its pause is longer. */
+/* How long a task stays readable after it has ended. If the `pause` of the task's budget is longer, the task stays
+ * readable for that time. */
 #define LIMIT_TASK_KEPT_MS (3600 * 1000LL)
-/* Interval at which the store checks whether an exposure still names a task that has passed its retention. */
+/* Interval at which the store checks whether it can remove an ended task that it retains only because an exposure
+ * refers to it. */
 #define LIMIT_PINNED_TASK_MS (600LL * 1000)
 
 #endif

@@ -4,7 +4,8 @@
 
 /* Maximum number of checks that wait for the cluster to count a use or to reach a revision. */
 #define LIMIT_AGENT_WAITING 1024u
-/* How many denials are logged for one reason in 10 s; the others are counted. */
+/* Maximum number of denials with the same reason that an enforcement point logs per 10 s. Further denials are only
+ * counted. */
 #define LIMIT_AGENT_DENIALS_LOGGED 10u
 
 #endif

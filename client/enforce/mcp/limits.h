@@ -7,15 +7,17 @@
 #define LIMIT_MCP_ACCESS_WORKERS 8u
 /* Timeout of one request from the MCP gateway to the cluster. */
 #define LIMIT_MCP_ACCESS_CALL_MS 5000u
-/* Longest wait for an approver. It keeps a tool call below the one-minute timeout of the official MCP clients. */
+/* Highest value of access.wait-ms, the time for which a tool call waits for approval. It is below the one-minute
+ * timeout of the official MCP clients. */
 #define LIMIT_MCP_ACCESS_WAIT_MS 45000u
-/* Maximum number of AI agents without a tool call that the gateway caches. Beyond it the gateway queries the cluster
- * again. */
+/* Maximum number of idle AI agents whose grants the MCP gateway caches. When an evicted AI agent returns, the gateway
+ * queries the cluster again. */
 #define LIMIT_MCP_ACCESS_IDLE_AGENTS 1024u
 /* Maximum number of grants that the gateway caches for one AI agent. */
 #define LIMIT_MCP_ACCESS_GRANTS 32u
-/* Maximum number of entries per list page whose availability is queried. Other entries are shown only if they have a
- * grant. */
+/* Maximum number of tools or other entries in one page of an MCP list for which the gateway queries whether the AI
+ * agent may request access. The gateway shows further entries of the page only if the AI agent already has a grant for
+ * them. */
 #define LIMIT_MCP_ACCESS_LISTED 1024u
 /* Maximum number of resources that the arguments of one tool call may name. */
 #define LIMIT_MCP_TARGETS 256u
@@ -44,14 +46,16 @@
 #define LIMIT_MCP_AGENT_BYTES (64u * 1024 * 1024)
 /* Maximum number of unanswered requests from the MCP server to the AI agent in one session. */
 #define LIMIT_MCP_QUESTIONS 64u
-/* Time that the back end may take to stop a call that has lost access. Revocations wait for it. */
+/* Time within which the gateway must stop a tool call at the MCP server after the call has lost its access. A
+ * revocation waits until the call has stopped. */
 #define LIMIT_MCP_STOP_MS 1500u
-/* Time from a cancellation to SIGTERM for a server that the gateway started. It is part of LIMIT_MCP_STOP_MS. */
+/* Time from the cancellation of a tool call until the gateway sends SIGTERM to an MCP server that it started. It is
+ * part of LIMIT_MCP_STOP_MS. */
 #define LIMIT_MCP_CANCEL_MS 100u
 /* Time from SIGTERM to SIGKILL for a server that the gateway started. It is part of LIMIT_MCP_STOP_MS. */
 #define LIMIT_MCP_TERM_MS 400u
-/* Maximum number of servers that one gateway starts, and of gateways on standard input with one point.id. Each consists
- * of several processes. */
+/* Maximum number of MCP servers that one gateway starts, and of gateways on standard input that share one point.id.
+ * Each server or gateway consists of several processes. */
 #define LIMIT_MCP_SERVERS 256u
 /* Replaces server.idle-ms, if that is longer, for a server whose client has closed its stream and sent nothing since. */
 #define LIMIT_MCP_DISCONNECTED_MS 10000u
@@ -60,17 +64,20 @@
 #define LIMIT_MCP_STOP_UNREAD_MS 5000u
 /* Default of point.max-work-ms for a server at a URL, whose calls the gateway cannot verify as stopped. */
 #define LIMIT_MCP_URL_WORK_MS (60u * 60 * 1000)
-/* Maximum number of rounds of one call that count as a single use. */
+/* Maximum number of rounds of one tool call that count as a single use of the grant. A new round begins when the server
+ * requests more input and the AI agent repeats the call. */
 #define LIMIT_MCP_ROUNDS 10u
-/* How long the gateway waits for the result of a call that its AI agent has cancelled, or for a call's next round. */
+/* How long the gateway waits for the result of a tool call after the AI agent has cancelled it, or for the AI agent to
+ * repeat a call with the input that the server requested. */
 #define LIMIT_MCP_CANCELLED_MS 60000u
 /* Maximum number of authenticated connections to the gateway's HTTP port. */
 #define LIMIT_MCP_CONNECTIONS 16384u
 /* Maximum number of unauthenticated connections to the gateway's HTTP port. */
 #define LIMIT_MCP_PENDING_CONNECTIONS 1024u
-/* Maximum size of the head of an HTTP request to the gateway. */
+/* Maximum size of the request line and headers of an HTTP request to the gateway. */
 #define LIMIT_MCP_HEAD_BYTES (16u * 1024)
-/* Timeout for a whole HTTP request to the gateway, and between two requests. */
+/* Time within which an HTTP request to the gateway must arrive completely. It is also the idle timeout between two
+ * requests. */
 #define LIMIT_MCP_IDLE_MS 75000u
 /* Time after which an MCP session without calls and streams is closed. */
 #define LIMIT_MCP_SESSION_IDLE_MS (60u * 60 * 1000)

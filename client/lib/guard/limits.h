@@ -4,10 +4,11 @@
 
 /* Maximum number of open sessions in a guard, including unrecorded sessions (about 500 bytes each). */
 #define LIMIT_GUARD_SESSIONS 1048576u
-/* Number of resources for which a guard keeps abandoned sessions under one active grant. One further session represents
- * all other resources. */
+/* Maximum number of resources for which a guard separately records, under one active grant, sessions whose termination
+ * the application cannot verify (abandoned sessions). One additional record covers all further resources. */
 #define LIMIT_GUARD_ABANDONED_PER_GRANT 16u
-/* Maximum number of session reports that await their result on a stream. It is below what a node queues. */
+/* Maximum number of session reports that a guard has sent and for which the node has not returned a result. It is below
+ * LIMIT_POINT_WRITES_WAITING, the number that a node queues. */
 #define LIMIT_GUARD_REPORTS_IN_FLIGHT 256u
 /* Default for the maximum number of grants in a guard's cache (about 400 bytes each). */
 #define LIMIT_GUARD_GRANTS_DEFAULT 1000000u
@@ -15,12 +16,13 @@
 #define LIMIT_GUARD_USES 1024u
 /* Maximum number of grants whose uses a guard counts in thread-local memory (16 bytes for each grant and thread). */
 #define LIMIT_GUARD_BUSY_GRANTS 4096u
-/* Number of uses between two collections after which a grant is counted in thread-local memory. */
+/* Number of uses, between two collections of the guard's use counters, at which the guard moves a grant's counter to
+ * thread-local memory to avoid contention. */
 #define LIMIT_GUARD_BUSY_USES 256u
-/* Maximum number of messages that a point sends per second, with bursts of a tenth of that. It is well below the rate
- * that a node accepts on one stream. */
+/* Maximum number of messages per second that a guard sends to its node. A burst may contain a tenth of this number. The
+ * rate is below LIMIT_POINT_MESSAGES_PER_SECOND, which the node enforces. */
 #define LIMIT_GUARD_MESSAGES_PER_SECOND 4000u
-/* Maximum number of unreported refusals in one of a guard's sets. */
+/* Maximum number of unreported denials in each of a guard's LIMIT_GUARD_REFUSAL_SETS hash buckets. */
 #define LIMIT_GUARD_REFUSALS_PER_SET 8u
 
 #endif

@@ -6,16 +6,16 @@
 #define LIMIT_OIDC_ANSWER (256u * 1024)
 /* Maximum size of an identity token. */
 #define LIMIT_IDENTITY_TOKEN (48u * 1024)
-/* Maximum number of logins, and separately of renewals, that wait for one provider. The provider could not serve more
- * within their timeouts. */
+/* Maximum number of logins, and separately of renewals, that wait for one OpenID provider. The provider could not serve
+ * a longer queue before the requests time out. */
 #define LIMIT_OIDC_QUEUE 512u
-/* Maximum number of remembered refresh tokens that their client may not have received: a few minutes' worth in a large
- * company (8 MB). */
+/* Maximum number of refresh token exchanges whose result a node remembers, in case the client missed the response and
+ * retries. It covers a few minutes of renewals in a large company (8 MB). */
 #define LIMIT_OIDC_EXCHANGED 4096u
-/* Maximum number of concurrent requests to one provider. A provider that responds in 250 ms then handles 64 a
- * second. */
+/* Maximum number of concurrent requests to one OpenID provider. A provider that responds in 250 ms then handles 64
+ * requests a second. */
 #define LIMIT_OIDC_THREADS 16u
-/* The part of LIMIT_OIDC_THREADS that is reserved for renewals. */
+/* The part of LIMIT_OIDC_THREADS that is reserved for login renewals. */
 #define LIMIT_OIDC_THREADS_KEPT 4u
 
 #endif

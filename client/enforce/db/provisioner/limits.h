@@ -4,9 +4,10 @@
 
 /* Maximum number of accounts that the provisioner manages in one database. */
 #define LIMIT_PROVISIONER_ACCOUNTS 64u
-/* Maximum number of servers of one database in addition to the first. */
+/* Maximum number of additional servers, beyond the first, that the provisioner manages for one database. */
 #define LIMIT_PROVISIONER_SERVERS 15u
-/* Timeout of one statement or one run of a command. Revocations wait for it. */
+/* Timeout of one SQL statement of the provisioner, or of one run of its helper program. A revocation waits until the
+ * statement or program has finished. */
 #define LIMIT_PROVISIONER_STATEMENT_MS 2000u
 
 #endif
