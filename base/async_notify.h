@@ -13,7 +13,8 @@ struct async_notify {
     int fd; /* The eventfd that the loop polls. */
     void (*woken)(struct async_notify *wake);
     void (*closed)(struct async_notify *wake);
-    _Atomic(unsigned) pending; /* Set from a send until the loop begins to handle it. */
+    /* Nonzero from a call of async_notify_send until the loop begins to handle that wake-up. */
+    _Atomic(unsigned) pending;
     _Atomic(unsigned) senders; /* Number of threads that are inside async_notify_send. */
 };
 

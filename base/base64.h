@@ -7,15 +7,16 @@
 /* Size of the buffer that either encoder needs for `n` bytes, including the terminating NUL. */
 #define BASE64_SIZE(n) (((size_t)(n) + 2) / 3 * 4 + 1)
 
-/* These write a NUL-terminated string to `out`, which has BASE64_SIZE(bytes.len) bytes, and return its length. */
+/* Both encoders write a NUL-terminated string to `out`, which has BASE64_SIZE(bytes.len) bytes, and return its
+ * length. */
 size_t base64_encode(struct slice bytes, char *out);
 size_t base64url_encode(struct slice bytes, char *out);
 
 /* Returns a new string, which the caller frees. */
 char *base64_encode_new(struct slice bytes);
 
-/* These append the encoding to `out`, followed by a NUL that `out->len` does not count. They return RESOURCE_EXHAUSTED
- * if the buffer's limit is reached. */
+/* Both functions append the encoding to `out`, followed by a NUL that `out->len` does not count. They return
+ * RESOURCE_EXHAUSTED if the buffer's limit is reached. */
 lapse_result base64_append(struct buf *out, struct slice bytes) LAPSE_MUST_USE;
 lapse_result base64url_append(struct buf *out, struct slice bytes) LAPSE_MUST_USE;
 

@@ -113,7 +113,7 @@ static inline struct slice blob_slice(const struct blob *blob)
     return slice_of(blob->data, blob->len);
 }
 
-/* These functions abort the process if memory is exhausted, because a daemon that cannot allocate cannot uphold its
+/* The mem_* functions abort the process if memory is exhausted, because a daemon that cannot allocate cannot uphold its
  * guarantees. They never return NULL. */
 void *mem_alloc(size_t size);
 void *mem_calloc(size_t count, size_t size);

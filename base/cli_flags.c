@@ -124,7 +124,8 @@ lapse_result cli_flags_add(struct cli_flags *flags, const struct cli_flag *flag,
 
 /* ---- Parsing */
 
-/* Returns the flag of this command for which `name` is another common word, or NULL. Synonyms are never accepted. */
+/* Returns the flag of this command for which `name` is a common synonym, or NULL. The result only improves the error
+ * message, because synonyms are never accepted. */
 static const char *find_synonym(const struct cli_flags *flags, const char *name)
 {
     static const struct {

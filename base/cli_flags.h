@@ -28,10 +28,10 @@ struct cli_flag {
     enum cli_flag_kind kind;
     const char *help;
     const char *choices;     /* The valid values, separated by spaces. */
-    const char *environment; /* The variable that lapse reads if the flag is absent. */
-    int setting;             /* The `enum profile_setting` that lapse reads if the variable is absent, too. */
-    const char *fallback;    /* The default value. */
-    int64_t min, max;        /* A `max` of 0 allows any duration, and numbers up to UINT32_MAX. */
+    const char *environment; /* The environment variable that lapse reads if the flag is absent. */
+    int setting; /* The `enum profile_setting` that lapse reads if the flag and its variable are both absent. */
+    const char *fallback; /* The default value. */
+    int64_t min, max;     /* A `max` of 0 allows any duration, and numbers up to UINT32_MAX. */
     bool required;
     bool may_be_empty;
 };
@@ -41,7 +41,8 @@ struct cli_flag {
 /* The flags of one command line. Initialize only `tables` and `operand_name`. The values point into argv. */
 struct cli_flags {
     const struct cli_flag *tables[2]; /* Searched in this order. Either table may be NULL. */
-    const char *operand_name; /* What the one argument that is not a flag means. NULL: there is no such argument. */
+    /* Name of the only positional argument, for error messages, or NULL if the command takes no such argument. */
+    const char *operand_name;
     const char *operand;
     struct cli_value {
         const struct cli_flag *flag;
@@ -58,10 +59,12 @@ lapse_result cli_flags_parse(struct cli_flags *flags, int n, char *const *args,
 /* Parses the flag args[*at], and advances `*at` if the next argument is its value. */
 lapse_result cli_flags_parse_one(struct cli_flags *flags, int n, char *const *args, int *at,
                                  struct lapse_error *error) LAPSE_MUST_USE;
-/* Validates and adds a value. Errors name `variable` as its source or, if that is NULL, the flag. */
+/* Validates and adds a flag's value. An error message names the environment variable `variable` as the source of the
+ * value, or the flag if `variable` is NULL. */
 lapse_result cli_flags_add(struct cli_flags *flags, const struct cli_flag *flag, const char *text, const char *variable,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns the error for an argument of a command that takes only flags. It names the flag that was probably omitted. */
+/* Returns the error for a positional argument of a command that takes only flags. The message names the flag that was
+ * probably omitted. */
 lapse_result cli_flags_reject_operand(const struct cli_flags *flags, const char *operand,
                                       struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -70,7 +73,8 @@ const struct cli_flag *cli_flags_find(const struct cli_flags *flags, struct slic
 bool cli_flags_given(const struct cli_flags *flags, const char *name);
 /* Returns the flag's value, its default, or NULL. The flag must be in the tables. */
 const char *cli_flags_text(const struct cli_flags *flags, const char *name);
-/* Returns a number, duration or time, its default, or 0. The flag must be in the tables. */
+/* Returns the value of a number, duration or time flag. If the flag is absent, returns its default or 0. The flag must
+ * be in the tables. */
 int64_t cli_flags_number(const struct cli_flags *flags, const char *name);
 
 /* Prints the help for a table under `title`, or nothing if `table` is NULL. */

@@ -13,7 +13,7 @@
 #include <x86intrin.h>
 #endif
 
-#define READINGS 4 /* Number of readings, of which the fastest is used. */
+#define READINGS 4 /* Number of clock readings, of which read_precisely uses the fastest. */
 #define REPORT_THRESHOLD_US 10000
 #define MARK_WORDS (sizeof(struct pause_mark) / sizeof(uint64_t))
 _Static_assert(sizeof(struct pause_mark) % sizeof(uint64_t) == 0,
@@ -58,9 +58,10 @@ static bool counter_exists(void)
 }
 #endif
 
-/* --- The mark that all threads share ------------------------------------------------------------------------------ */
+/* --- The reference reading for pause detection (the "mark", base/pause.h), shared by all threads ------------------ */
 
-/* The current mark is marks[generation % 2]. The next mark is written to the other slot, so readers never wait. */
+/* The current reference reading (mark) is marks[generation % 2]. The next mark is written to the other slot, so readers
+ * never wait. */
 static _Atomic(uint64_t) marks[2][MARK_WORDS];
 static _Atomic(uint32_t) generation;
 static _Atomic(bool) has_counter;
@@ -81,7 +82,7 @@ static struct pause_mark load_mark(void)
     return mark;
 }
 
-/* Publishes a new mark. The caller holds `mark_lock`. */
+/* Publishes a new reference reading of both clocks. The caller holds `mark_lock`. */
 static void store_mark(const struct pause_mark *mark)
 {
     uint64_t words[MARK_WORDS];
@@ -126,7 +127,8 @@ static void unlock_mark(void)
     CHECK(pthread_mutex_unlock(&mark_lock) == 0);
 }
 
-/* Sets the first mark. The fork handlers ensure that a child process finds the lock unlocked. */
+/* Takes the first reference reading of both clocks. The fork handlers ensure that a child process finds `mark_lock`
+ * unlocked. */
 static void init_mark(void)
 {
     if (!counter_exists())
@@ -136,7 +138,8 @@ static void init_mark(void)
     atomic_store(&has_counter, true);
 }
 
-/* Sets a new mark unless another thread has just done so. The caller holds `mark_lock`. */
+/* Takes a new reference reading of both clocks, unless another thread has just done so. The caller holds
+ * `mark_lock`. */
 static void move_mark(void)
 {
     struct pause_mark mark = load_mark();
@@ -149,8 +152,8 @@ static void move_mark(void)
     }
 }
 
-/* Updates the mark. A thread waits for the lock only if it has detected a pause, because it must then include the
- * missed time in its result. */
+/* Updates the reference reading of both clocks. A thread waits for the lock only if it has detected a pause of the
+ * machine, because it must then include the missed time in its result. */
 static void refresh_mark(bool was_paused)
 {
     if (was_paused)

@@ -11,10 +11,10 @@
  * are meaningful. */
 int64_t clock_boot_ms(void);
 int64_t clock_boot_us(void);
-/* Returns the total time that the boot clock has missed since this process started. */
+/* Returns the total time that the boot clock has missed, because the machine was paused, since this process started. */
 int64_t clock_paused_us(void);
-/* Returns the missed time that has not been reported yet, for logging. Short pauses accumulate, and the result is 0
- * until they total 10 ms. */
+/* Returns the time that the boot clock has missed during pauses of the machine and that no earlier call has returned,
+ * for logging. Short pauses accumulate, and the result is 0 until they total 10 ms. */
 int64_t clock_paused_news_ms(void);
 #define CLOCK_BOOT_ID_SIZE 40
 /* Writes the kernel's identifier of the current boot, or "" if it is unavailable. A file that stores the identifier
@@ -30,7 +30,8 @@ const char *clock_utc_text(int64_t time_s, char text[CLOCK_TEXT_SIZE]);
 /* Initializes a condition variable that uses CLOCK_MONOTONIC, so that steps of the wall clock do not affect timed
  * waits. */
 void clock_condition_init(pthread_cond_t *condition);
-/* Returns the CLOCK_MONOTONIC time `ms` from now, for pthread_cond_timedwait on such a condition variable. */
+/* Returns the CLOCK_MONOTONIC time `ms` from now, for pthread_cond_timedwait on a condition variable from
+ * clock_condition_init. */
 struct timespec clock_moment_after(uint32_t ms);
 
 #endif

@@ -126,7 +126,7 @@ static long count_descriptors(void)
     if (stat("/proc/self/fd", &status) == 0 && status.st_size > 0)
         return status.st_size;
     DIR *directory = opendir("/proc/self/fd");
-    long open = -3; /* Excludes ".", ".." and the descriptor of this directory. */
+    long open = -3; /* Starts at -3 to exclude ".", ".." and the descriptor of this directory. */
     if (directory == NULL)
         return -1;
     while (readdir(directory) != NULL)

@@ -16,7 +16,7 @@
 /* A zeroed entry is in no queue. */
 struct fair_entry {
     bool is_queued;
-    bool is_first; /* Set for the oldest entry of its owner, which alone uses `turn` and `bucket`. */
+    bool is_first; /* Set for an owner's oldest entry. Only that entry uses `turn` and `bucket`. */
     uint32_t owner;
     struct fair_entry *next, *previous; /* Circular list of the owner's entries. */
     TAILQ_ENTRY(fair_entry) turn;

@@ -16,7 +16,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 
-/* inih silently truncates a longer section name. */
+/* Maximum length of a [section] line, because inih silently truncates longer section names. */
 #define SECTION_LINE_MAX 48
 
 struct reader {
@@ -24,7 +24,7 @@ struct reader {
     ini_setting_cb setting;
     void *arg;
     struct lapse_error *error;
-    uint32_t error_line; /* Line of the first error, which is the one that is reported, or 0. */
+    uint32_t error_line; /* Line of the first error, or 0. Only the first error is reported. */
     struct slice rest;   /* The unread part of the file. */
     uint32_t line;
 };

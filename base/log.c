@@ -99,7 +99,7 @@ static void put_quoted(struct line *line, struct slice value)
 {
     put_char(line, '"');
     put_escaped(line, value);
-    /* This always fits, because put_char reserves space for it. */
+    /* The closing quote always fits, because put_char reserves space for it. */
     line->text[line->len++] = '"';
 }
 

@@ -1,8 +1,8 @@
 #include "base/pause.h"
 
 #define INTERVAL_US 100000
-/* Interval until the counter's rate is known. It is short so that calibration finishes before the first lease can
- * arrive. */
+/* Interval between reference readings until the CPU counter's rate is known. It is short so that calibration finishes
+ * before the first lease can arrive. */
 #define CALIBRATION_INTERVAL_US 4000
 
 int64_t pause_since_us(const struct pause_mark *mark, struct pause_reading now)

@@ -34,14 +34,16 @@ struct pause_reading {
 
 struct pause_mark {
     struct pause_reading at;
-    int64_t missed_us;   /* Total time missed up to this mark. It never decreases. */
+    int64_t missed_us;   /* Total time that the boot clock had missed at this reading. It never decreases. */
     double us_per_count; /* Calibrated rate of the counter, or 0 if it is not known yet. */
     double measured;     /* Rate measured in the last interval alone, or 0 if it is unknown. */
 };
 
-/* Returns the time that the boot clock has missed since the mark, or 0 if it is too small to measure. */
+/* Returns the time that the boot clock has missed since the reference reading `mark`, or 0 if that time is too small to
+ * measure. */
 int64_t pause_since_us(const struct pause_mark *mark, struct pause_reading now);
-/* Returns true if the next mark is due, because the interval has elapsed or a pause was detected. */
+/* Returns true if a new reference reading is due, because the interval since `mark` has elapsed or a pause was
+ * detected. */
 bool pause_mark_is_old(const struct pause_mark *mark, struct pause_reading now);
 struct pause_mark pause_mark_next(const struct pause_mark *mark, struct pause_reading now);
 /* Returns true if the counter has decreased, because it was reset or differs between CPUs. The counter must then no

@@ -16,7 +16,7 @@ struct random_bytes {
 };
 
 static _Thread_local struct random_bytes *buffer;
-static pthread_key_t key; /* Its destructor unmaps the page when the thread exits. */
+static pthread_key_t key; /* The key's destructor unmaps the buffer's page when the thread exits. */
 static pthread_once_t key_once = PTHREAD_ONCE_INIT;
 
 static void free_buffer(void *thread_buffer)

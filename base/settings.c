@@ -61,7 +61,7 @@ lapse_result setting_take_text(const char *text, char *out, size_t size, struct 
     if (len == 0 || len >= size || !slice_is_text(slice_of(text, len), false))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "accepted: 1 to %zu bytes of text", size - 1);
     memcpy(out, text, len);
-    memset(out + len, 0, size - len); /* settings_take_live compares all bytes of a member. */
+    memset(out + len, 0, size - len); /* Zero the rest, because settings_take_live compares all bytes of a member. */
     return lapse_ok();
 }
 
@@ -204,7 +204,7 @@ void settings_take_live(const struct setting *table, const char *section, void *
     for (; table->key != NULL; table++) {
         void *member = setting_member(table, config);
         const void *other = (const char *)fresh + table->offset;
-        /* Two keys may set the same member. */
+        /* Two keys may set the same member. Report only the first of them. */
         if (table->offset == named || memcmp(member, other, table->size) == 0)
             continue;
         named = table->offset;

@@ -18,7 +18,7 @@
 /* One row of a table. A row whose key is NULL terminates the table. */
 struct setting {
     const char *section; /* NULL if the row applies to every section that uses the table. */
-    const char *key;     /* With `add`, this is a prefix: "role." matches role.read. */
+    const char *key;     /* If `add` is set, the key is a prefix: "role." matches role.read. */
     /* Parses `value` into `config`, the struct that the table describes. Returns INVALID_ARGUMENT with a message that
      * lists the accepted values. The caller adds the file and the line. */
     lapse_result (*parse)(const struct setting *setting, const char *value, void *config, struct lapse_error *error);
@@ -97,7 +97,8 @@ void settings_append_name(struct buf *names, const char *section, const char *ke
 struct settings_part {
     const struct setting *table;
     void *config;
-    /* "database " matches [database NAME], and "" matches [NAME]. NULL if the rows name their sections. */
+    /* Prefix of the section names that this part reads: "database " matches [database NAME], and "" matches [NAME]. It
+     * is NULL if the table's rows name their sections. */
     const char *prefix;
     /* Finds the item of `config` with this name, or adds one with default values. `line` is the current line of the
      * file. */

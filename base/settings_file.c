@@ -1,4 +1,4 @@
-/* Reads a settings file: maps each section to its part, and detects duplicate and missing settings. */
+/* Reads a settings file: maps each section to its struct settings_part, and detects duplicate and missing settings. */
 #include <stdio.h>
 #include <string.h>
 

@@ -6,7 +6,7 @@
 #include "base/check.h"
 
 static _Thread_local EVP_MD_CTX *context;
-static pthread_key_t key; /* Its destructor frees the context when the thread exits. */
+static pthread_key_t key; /* The key's destructor frees the context when the thread exits. */
 static pthread_once_t key_once = PTHREAD_ONCE_INIT;
 
 static void free_context(void *thread_context)

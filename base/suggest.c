@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Longer names are not compared, because users do not type them. */
+/* Maximum length of a name that is compared. Users do not type longer names. */
 #define NAME_MAX_LEN 63
 
 static size_t min3(size_t a, size_t b, size_t c)

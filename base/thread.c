@@ -48,7 +48,7 @@ void thread_take_short_turns(void)
 #if defined SYS_sched_getattr && defined SYS_sched_setattr
     struct attributes current = {.size = sizeof current};
     if (syscall(SYS_sched_getattr, 0, &current, sizeof current, 0) != 0 || current.policy != SCHED_OTHER)
-        return; /* The policy is unknown or was chosen explicitly. */
+        return; /* The scheduling policy is unknown or was chosen explicitly, so leave it unchanged. */
     current.runtime_ns = TIME_SLICE_NS;
     (void)syscall(SYS_sched_setattr, 0, &current, 0);
 #endif

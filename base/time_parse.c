@@ -126,7 +126,7 @@ static bool parse_rfc3339(const char *text, int64_t *unix_ms)
     int64_t ms, seconds;
     const char *at = text;
     if (!read_date_time(&at, &tm) || !read_fraction(&at, &ms) || !read_offset(&at, &seconds) ||
-        (*at != '\0' && strncmp(at, " (", 2) != 0)) /* Skips "(in 14m)". */
+        (*at != '\0' && strncmp(at, " (", 2) != 0)) /* Ignore a trailing remark such as " (in 14m)". */
         return false;
     int day = tm.tm_mday;
     int64_t whole = timegm(&tm);

@@ -127,7 +127,7 @@ static inline bool read_long_varint(struct wire_reader *reader, uint64_t *value)
     return false;
 }
 
-/* Has a fast path for one-byte values, which most tags, lengths and numbers are. */
+/* Reads a varint. It has a fast path for one-byte values, because most tags, lengths and numbers take one byte. */
 static inline bool read_varint(struct wire_reader *reader, uint64_t *value)
 {
     if (reader->at == reader->end || *reader->at >= 0x80)

@@ -28,7 +28,8 @@ void wire_put_uint(struct wire_writer *writer, uint32_t field, uint64_t value);
 void wire_put_present_uint(struct wire_writer *writer, uint32_t field, uint64_t value);
 void wire_put_fixed64(struct wire_writer *writer, uint32_t field, uint64_t value);
 void wire_put_bytes(struct wire_writer *writer, uint32_t field, struct slice value);
-/* Begins a nested message, which is written even if it is empty. Pass the returned mark to wire_end to finish it. */
+/* Begins a nested message, which is written even if it is empty. To finish the message, pass the returned offset to
+ * wire_end. */
 size_t wire_begin(struct wire_writer *writer, uint32_t field);
 void wire_end(struct wire_writer *writer, size_t mark);
 /* Writes one element of a packed repeated field, between wire_begin and wire_end. */

@@ -95,7 +95,8 @@ const char *http_client_fault(struct http_client *client, CURLcode code)
 
 /* --- Name resolution ---------------------------------------------------------------------------------------------- */
 
-/* The prefix "+" makes the entry expire from libcurl's cache, as the result of its own lookup would. */
+/* Formats the addresses as an entry for CURLOPT_RESOLVE. The prefix "+" makes the entry expire from libcurl's cache
+ * like the result of libcurl's own lookup. */
 static struct curl_slist *format_addresses(const char *host, const char *port, const struct resolver_addresses *found)
 {
     char entry[LIMIT_RESOLVER_NAME + 16 + LIMIT_RESOLVER_ADDRESSES * (RESOLVER_ADDRESS_SIZE + 3)];
@@ -178,7 +179,7 @@ void http_client_open(struct http_client *client, const char *ca_file, size_t an
     SET(client, CURLOPT_XFERINFODATA, client);
     if (ca_file[0] != '\0') {
         SET(client, CURLOPT_CAINFO, ca_file);
-        /* Otherwise libcurl also trusts the system's directory of CA certificates. */
+        /* Without this setting, libcurl would also trust the system's directory of CA certificates. */
         SET(client, CURLOPT_CAPATH, NULL);
     }
 }
@@ -209,7 +210,8 @@ CURLcode http_client_ask(struct http_client *client, const struct http_request *
     struct http_request remaining = *request;
     struct curl_slist *addresses = NULL;
     CURLcode code = CURLE_OK;
-    /* A proxy resolves the name itself, and this machine may be unable to. */
+    /* Skip the DNS lookup if a proxy is used. The proxy resolves the name itself, and this machine may be unable to
+     * resolve it. */
     if (!client->by_proxy || !has_proxy() || !may_use_proxy(request->url))
         code = resolve_request(client, request->url, &remaining.timeout_ms, &addresses);
     if (code != CURLE_OK)

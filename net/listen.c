@@ -30,7 +30,7 @@ static int open_socket(const struct sockaddr *address, socklen_t len, bool only_
     if (fd >= 0 && address->sa_family != AF_UNIX) {
         /* Allow binding the port immediately after a restart. */
         (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-        /* Accepted connections inherit this option. Without it, each short TLS message could wait 40 ms for a delayed
+        /* Accepted connections inherit TCP_NODELAY. Without it, each short TLS message could wait 40 ms for a delayed
          * ACK. */
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     }

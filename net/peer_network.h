@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
-/* The number of slots in tables that are indexed by a network's number % PEER_NETWORKS. */
+/* Number of slots in a per-network table, whose index is peer_network() % PEER_NETWORKS. */
 #define PEER_NETWORKS 4096u
 
 /* Returns a nonzero hash of an IPv4 address, or of the /48 prefix of an IPv6 address, because one attacker can easily

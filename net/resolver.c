@@ -19,12 +19,12 @@
 #include "base/replace_file.h"
 #include "base/thread.h"
 
-/* The result of a lookup is used for this long without another lookup. */
+/* Time after a lookup during which its result is reused without another lookup. */
 #define FRESH_MS 1000
-/* A lookup that has run for this long is slow, and cached addresses are used instead. */
+/* Time after the start of a lookup at which callers stop waiting for it and use the cached addresses. */
 #define SLOW_MS 50
-/* The same for addresses from the file. They may be much older, and a short-lived process that does not wait for the
- * lookup never updates them. */
+/* Replaces SLOW_MS if the cached addresses come from the cache file. The wait is longer because those addresses may be
+ * much older, and a short-lived process that does not wait for the lookup never updates them. */
 #define SLOW_FIRST_MS 250
 #define NEVER INT64_MIN
 #define PATH_SIZE 1024
@@ -34,12 +34,14 @@ struct resolver_entry {
     TAILQ_ENTRY(resolver_entry) link;
     char name[LIMIT_RESOLVER_NAME + 1];
     struct resolver_addresses addresses;
-    bool is_persistent; /* The name belongs in the file. */
-    bool is_saved;      /* The file has these addresses, or a thread is about to write them. */
+    bool is_persistent; /* The name and its addresses are saved in the cache file. */
+    bool is_saved;      /* The cache file has these addresses, or a thread is about to write them. */
     bool is_running;    /* A lookup is in progress. */
-    unsigned threads;   /* Threads that refer to this entry. A thread outlives its lookup while it saves the file. */
-    int64_t started_ms, finished_ms, succeeded_ms; /* Times of the latest lookups in this process, or NEVER. */
-    char failure[96];                              /* Why the latest lookup failed. */
+    /* Number of threads that refer to this entry. A thread outlives its lookup while it saves the cache file. */
+    unsigned threads;
+    /* Times at which this process's latest lookup of the name started, finished and succeeded, or NEVER. */
+    int64_t started_ms, finished_ms, succeeded_ms;
+    char failure[96]; /* Why the latest lookup failed. */
     LIST_HEAD(, resolver_request) requests;
 };
 
@@ -48,7 +50,7 @@ static struct {
     pthread_mutex_t mutex;
     TAILQ_HEAD(entry_list, resolver_entry) entries;
     unsigned count;
-    char directory[PATH_SIZE]; /* Empty if there is no file. */
+    char directory[PATH_SIZE]; /* Directory of the cache file, or empty if the cache is not saved. */
     void (*on_save_error)(const char *message);
 } cache = {
     .once = PTHREAD_ONCE_INIT, .mutex = PTHREAD_MUTEX_INITIALIZER, .entries = TAILQ_HEAD_INITIALIZER(cache.entries)};
@@ -119,7 +121,7 @@ static unsigned find_address(const struct resolver_addresses *addresses, const c
     return i;
 }
 
-/* Ignores duplicates, and addresses beyond the limit. */
+/* Appends an address, unless it is a duplicate or the list is full. */
 static void add_address(struct resolver_addresses *addresses, const char *address)
 {
     if (addresses->count < LIMIT_RESOLVER_ADDRESSES && find_address(addresses, address) == addresses->count)
@@ -148,7 +150,8 @@ static const struct addrinfo *add_next_of_family(struct resolver_addresses *addr
     return list->ai_next;
 }
 
-/* Begins with the family that the system prefers. */
+/* Adds the addresses in `list`, alternating between IPv4 and IPv6. It begins with the family that the system
+ * prefers. */
 static void interleave_families(const struct addrinfo *list, struct resolver_addresses *addresses)
 {
     const bool prefers_ipv6 = list->ai_family == AF_INET6;
@@ -176,7 +179,8 @@ static void remove_entry(struct resolver_entry *entry)
     free(entry);
 }
 
-/* Appends an entry. If the cache is full, it evicts the least recently requested idle entry, or returns NULL. */
+/* Appends an entry. If the cache is full, it evicts the least recently requested idle entry. Returns NULL if no entry
+ * is idle. */
 static struct resolver_entry *add_entry(const char *name)
 {
     struct resolver_entry *entry;
@@ -202,7 +206,7 @@ static bool has_usable_addresses(const struct resolver_entry *entry, enum resolv
            (use != RESOLVER_UNVERIFIED || entry->succeeded_ms > clock_boot_ms() - LIMIT_RESOLVER_UNVERIFIED_MS);
 }
 
-/* ---- The file */
+/* ---- The cache file */
 
 /* Adds the entry that a line describes. Returns false if the line is malformed or truncated. */
 static bool load_line(char *line)
@@ -227,7 +231,8 @@ static bool load_line(char *line)
     return addresses.count > 0;
 }
 
-/* Loads all lines or none. Returns the number of the first damaged line, or 0. */
+/* Loads all lines of the cache file, or none if a line is damaged. Returns the number of the first damaged line, or
+ * 0. */
 static unsigned load_lines(FILE *file)
 {
     char line[LINE_SIZE];
@@ -295,7 +300,7 @@ static lapse_result save_file(const char *directory, struct lapse_error *error)
         *strrchr(path, '.') = '\0';
         result = replace_file(path, buf_slice(&text), error);
         buf_free(&text);
-        (void)flock(fd, LOCK_UN); /* A forked child may share the descriptor. */
+        (void)flock(fd, LOCK_UN); /* Unlock explicitly, because a forked child may share the descriptor. */
     } else {
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot lock %s: %s", path, strerror(errno));
     }
@@ -304,7 +309,7 @@ static lapse_result save_file(const char *directory, struct lapse_error *error)
     return result;
 }
 
-/* Saves the file if it lacks the entry's addresses. The mutex is released meanwhile. */
+/* Saves the cache file if it lacks the entry's addresses. The mutex is released during the write. */
 static void save_entry(struct resolver_entry *entry)
 {
     char directory[PATH_SIZE];
@@ -330,7 +335,7 @@ static void record_result(struct resolver_entry *entry, const struct resolver_ad
     if (found->count == 0)
         return;
     const bool has_changed = !is_same_set(found, &entry->addresses);
-    /* An unchanged set keeps the order that resolver_demote has given it. */
+    /* If the set of addresses is unchanged, keep the order that resolver_demote has given it. */
     if (has_changed || entry->succeeded_ms == NEVER)
         entry->addresses = *found;
     entry->is_saved = entry->is_saved && !has_changed;
@@ -353,8 +358,8 @@ static void *run_lookup(void *arg)
     }
     lock_cache();
     record_result(entry, &found, failure);
-    /* Saving comes first, because a command may exit as soon as it has the addresses. If the disk is slow, requests find
-     * the addresses after their timeout. */
+    /* Save the cache file before waking the requests, because a command may exit as soon as it has the addresses. If
+     * the disk is slow, a request still finds the addresses after its timeout. */
     save_entry(entry);
     LIST_FOREACH (request, &entry->requests, link)
         request->wake(request->arg);

@@ -21,18 +21,21 @@
 /* Size of a numeric IPv6 address with an interface name. */
 #define RESOLVER_ADDRESS_SIZE 64
 
-/* Determines how old the addresses of a name may be. */
+/* The kind of server that a name denotes, which determines how old its cached addresses may be. */
 enum resolver_use {
-    RESOLVER_CLUSTER,    /* A node or a proxy of Lapse. Addresses of any age are used, and are saved in the file. */
-    RESOLVER_VERIFIED,   /* Another server that TLS authenticates. Addresses of any age are used. */
-    RESOLVER_UNVERIFIED, /* Any other server. Addresses are used for LIMIT_RESOLVER_UNVERIFIED_MS. */
+    RESOLVER_CLUSTER,  /* A node or a proxy of Lapse. Addresses of any age are used, and are saved in the cache file. */
+    RESOLVER_VERIFIED, /* Another server that TLS authenticates. Addresses of any age are used. */
+    /* A server that TLS does not authenticate. Addresses are used for LIMIT_RESOLVER_UNVERIFIED_MS after their
+     * lookup. */
+    RESOLVER_UNVERIFIED,
 };
 
 /* Numeric addresses in the order in which to try them, with alternating address families (RFC 8305, section 4). */
 struct resolver_addresses {
     unsigned count;
     char items[LIMIT_RESOLVER_ADDRESSES][RESOLVER_ADDRESS_SIZE];
-    bool is_unconfirmed; /* They come from the file, and the first lookup of this process is still in progress. */
+    /* The addresses come from the cache file, and this process's first lookup of the name is still in progress. */
+    bool is_unconfirmed;
 };
 
 /* Converts a numeric IPv4 or IPv6 address. Returns false for anything else. */
@@ -42,7 +45,7 @@ bool resolver_parse_address(const char *text, uint16_t port, struct sockaddr_sto
 lapse_result resolver_resolve(const char *host, enum resolver_use use, uint32_t timeout_ms,
                               struct resolver_addresses *addresses, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A request of a caller that must not block. The caller sets the first three members. */
+/* A DNS request of a caller that must not block. The caller sets `use`, `wake` and `arg`. */
 struct resolver_request {
     enum resolver_use use;
     /* Called on another thread, possibly more than once, when a lookup has completed. It must not call the resolver. */

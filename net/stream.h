@@ -28,7 +28,7 @@ struct stream_peer {
      * certificate's own expiry applies only to new connections and new calls. */
     bool login;
     int64_t login_certificate_end_s; /* Expiry of a login certificate in Unix seconds, or 0 for other certificates. */
-    uint64_t login_signer; /* ID of the node whose signer issued a login certificate, or 0 for other certificates. */
+    uint64_t login_signer;           /* ID of the node that signed a login certificate, or 0 for other certificates. */
     struct validity validity;
 };
 

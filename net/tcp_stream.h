@@ -9,7 +9,7 @@
 #include "net/stream.h"
 
 struct tcp_options {
-    uint32_t stall_timeout_ms; /* The stream is closed if a write is blocked for this long. 0 selects 10000. */
+    uint32_t stall_timeout_ms; /* Time for which a write may be blocked before the stream is closed. 0 selects 10000. */
     size_t send_max;           /* Maximum number of queued bytes. 0 selects LIMIT_STREAM_SEND. */
 };
 

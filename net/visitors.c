@@ -78,7 +78,7 @@ void visitors_record_activity(struct visitors *visitors, struct visitor *visitor
 bool visitors_work(struct visitors *visitors, struct visitor *visitor)
 {
     struct visitor_pool *working = &visitors->working;
-    /* A network may take another slot only while it holds fewer than are free, so it can never take all of them. */
+    /* A network may take another slot only while it holds fewer slots than are free, so it can never take all slots. */
     if (visitor->pool == NULL || working->by_network[visitor->network % PEER_NETWORKS] >= working->max - working->n)
         return false;
     remove_visitor(visitor);

@@ -46,7 +46,7 @@ void visitors_record_activity(struct visitors *visitors, struct visitor *visitor
  * Returns false if the connection has been evicted, or if too many responses are in progress in total or for its
  * network. */
 bool visitors_work(struct visitors *visitors, struct visitor *visitor) LAPSE_MUST_USE;
-/* Returns the number of the client's network (net/peer_network.h). */
+/* Returns the hash that identifies the client's source network (net/peer_network.h). */
 uint32_t visitor_network(const struct visitor *visitor);
 /* Returns true if the client is still connected. */
 bool visitor_is_there(const struct visitor *visitor);

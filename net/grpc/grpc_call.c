@@ -1,6 +1,6 @@
 /* One call on the server. The request side turns HTTP/2 frames into messages and rejects requests that violate gRPC or
  * a limit. The response side queues messages and one status. Output is submitted to nghttp2 and sent in the
- * connection's next turn. */
+ * connection's next turn, which runs before the event loop blocks again. */
 #include "net/grpc/grpc_call.h"
 
 #include <inttypes.h>
@@ -144,7 +144,7 @@ static ssize_t on_read(nghttp2_session *session, int32_t stream_id, uint8_t *out
     return (ssize_t)n;
 }
 
-/* Percent-encoding expands a byte to at most three. */
+/* Buffer size for a percent-encoded request ID. The encoding expands a byte to at most three bytes. */
 #define ID_TEXT_SIZE (3 * LIMIT_REQUEST_ID + 1)
 
 /* Returns the request ID header. It is unique per call, so it is not indexed and cannot evict other fields from the
@@ -442,7 +442,7 @@ void grpc_call_on_data(struct grpc_call *call, struct slice bytes)
             if (call->method->client_streams)
                 deliver_message(call);
             else
-                call->has_message = true; /* Deliver it on half-close, when no second message can follow. */
+                call->has_message = true; /* Deliver the message on half-close, when no second message can follow. */
             break;
         case GRPC_INBOX_COMPRESSED:
             grpc_call_refuse_message(call, LAPSE_UNIMPLEMENTED,
@@ -480,8 +480,8 @@ static int64_t request_due_ms(const struct grpc_call *call)
     bool may_stream = call->http == NULL && call->method != NULL && call->method->client_streams;
     if (!call->headers_done || (!call->request_done && !may_stream))
         return call->begun_ms + timeout_ms;
-    /* A streaming client may be idle between messages. The timeout applies within a message, and before the first one,
-     * when the application does not count the call yet. */
+    /* A streaming client may be idle between messages. The timeout therefore applies only within a message, and before
+     * the first message, because until then the application cannot apply its own limits to the call. */
     if (!call->request_done && !call->finished && (!call->needs_on_close || grpc_inbox_is_partial(&call->inbox)))
         return (call->needs_on_close ? call->message_ms : call->begun_ms) + timeout_ms;
     return INT64_MAX;

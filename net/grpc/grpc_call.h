@@ -26,9 +26,9 @@ struct grpc_connection {
     struct grpc_server_handler handler;
     void *owner;
     struct grpc_call *calls;    /* List of all calls. */
-    struct grpc_call *writable; /* Calls that get on_writable in the next turn. */
+    struct grpc_call *writable; /* Calls whose on_writable callback is due in the next loop iteration. */
     uint32_t n_calls;
-    size_t queued_bytes; /* Total size of all outboxes. */
+    size_t queued_bytes; /* Total size of the unsent output of all calls. */
     uint64_t body_bytes; /* Total size of the incomplete bodies of plain HTTP requests. */
     int64_t opened_ms;
     int64_t shutdown_at_ms; /* INT64_MAX unless the connection is shutting down. */
@@ -84,8 +84,8 @@ void grpc_call_on_data_sent(struct grpc_call *call, size_t len);
 /* The following functions are shared with grpc_http.c. */
 const struct grpc_method *grpc_call_find_method(const struct grpc_connection *connection, struct slice path);
 void grpc_call_refuse_message(struct grpc_call *call, enum lapse_code code, const char *message);
-/* Queues a message without starting to send it, and takes over the caller's reference. Returns the same as
- * grpc_call_send. */
+/* Queues a message without starting to send it, and takes over the caller's reference. Returns false if the queue is
+ * now full. */
 bool grpc_call_queue(struct grpc_call *call, struct blob *message);
 /* grpc_call_begin_response sends `n` header fields and then the queued messages. It adds up to two fields, including
  * the call's ID, so the array must have this size. */

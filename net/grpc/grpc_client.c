@@ -55,7 +55,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
     struct grpc_channel *channel = user_data;
     (void)session;
     if (frame->hd.type == NGHTTP2_GOAWAY) {
-        channel->goaway = true; /* Report it in the next turn, after nghttp2 has closed the refused streams. */
+        channel->goaway = true; /* Report the GOAWAY in on_turn, after nghttp2 has closed the refused streams. */
         h2_wake(&channel->h2);
     }
     return 0;
@@ -137,7 +137,7 @@ static void on_turn(struct h2 *h2)
         if (channel->handler.on_goaway != NULL)
             channel->handler.on_goaway(channel);
     }
-    /* Requests that become due during this loop wait for the next turn, so that the turn terminates. */
+    /* Requests that become due during this loop wait for the next call of on_turn, so that the loop terminates. */
     struct grpc_request *due = channel->due;
     channel->due = NULL;
     while (due != NULL) {
@@ -146,7 +146,8 @@ static void on_turn(struct h2 *h2)
         request->due = false; /* Clear the flag only now, because `next_due` was still in use. */
         grpc_request_on_turn(request);
     }
-    /* Input has postponed the keepalive. With a single stream, move the timer now to avoid a needless wake-up. */
+    /* Received input has postponed the next keepalive PING. If there is only one request, move the timer now to avoid a
+     * needless wake-up. */
     if (channel->n_requests == 1 && channel->requests->deadline_ms == INT64_MAX && channel->ping_sent_ms == INT64_MAX)
         h2_timer_set(h2, h2->last_input_ms + channel->options.keepalive_ms);
 }
@@ -257,7 +258,8 @@ struct grpc_channel *grpc_channel_new(uv_loop_t *loop, struct stream *stream,
         .connection_window = CLIENT_CONNECTION_WINDOW,
         .header_bytes_max = LIMIT_HEADER_BYTES,
         .frames_per_second = LIMIT_CONTROL_FRAMES_PER_SECOND,
-        /* A busy server may refuse all calls of a second. */
+        /* The limit on stream resets is high, because a busy server may refuse every call that is sent within a
+         * second. */
         .resets_per_second = 10 * LIMIT_CONTROL_FRAMES_PER_SECOND,
     };
     h2_init(&channel->h2, loop, stream, &client_role, &config);

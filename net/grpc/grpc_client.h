@@ -33,7 +33,8 @@ struct grpc_channel_options {
     const char *flag;        /* Static metadata key that is sent with every call, or NULL. */
     uint32_t message_in_max; /* Maximum size of a response message. 0 selects LIMIT_MESSAGE_OUT plus 1 KiB. */
     uint32_t keepalive_ms;   /* Time without input after which a PING is sent, while calls are open. 0 selects 2000. */
-    uint32_t keepalive_timeout_ms; /* The connection is closed if the PING takes longer. 0 selects 2000. */
+    /* Timeout for the response to a PING, after which the connection is closed. 0 selects 2000. */
+    uint32_t keepalive_timeout_ms;
 };
 
 /* Creates a channel that takes over `stream` and sets its handler. The stream may still be opening, so it can come

@@ -17,8 +17,8 @@ struct grpc_http {
     max_align_t state[]; /* Per-call state of the transcoder. */
 };
 
-/* Record the path, if it matches no method exactly, and each header that gRPC does not use. They are called before it
- * is known whether the call is gRPC. */
+/* grpc_http_on_path records a path that matches no method exactly, and grpc_http_on_header records each header that
+ * gRPC does not use. Both are called before it is known whether the call is gRPC. */
 void grpc_http_on_path(struct grpc_call *call, struct slice path);
 void grpc_http_on_header(struct grpc_call *call, struct slice name, struct slice value);
 /* Frees the recorded HTTP state, because the call is gRPC or has ended. */
@@ -30,7 +30,7 @@ void grpc_http_on_data(struct grpc_call *call, struct slice bytes);
 /* Converts the complete request body to a message in the inbox. Returns false if the call was rejected. */
 bool grpc_http_read(struct grpc_call *call);
 
-/* Converts and queues a response message. Returns the same as grpc_call_send. */
+/* Converts and queues a response message. Returns false if the queue is now full. */
 bool grpc_http_send(struct grpc_call *call, struct slice message);
 /* Completes the response after the call's status has been set. */
 void grpc_http_finish(struct grpc_call *call, const char *message);

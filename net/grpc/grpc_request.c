@@ -20,7 +20,7 @@ struct grpc_request *grpc_request_new(struct grpc_channel *channel, const struct
     request->deadline_ms = INT64_MAX;
     grpc_inbox_init(&request->inbox, channel->options.message_in_max);
     grpc_outbox_init(&request->outbox);
-    buf_init(&request->held, SIZE_MAX); /* The stream's flow control window bounds it. */
+    buf_init(&request->held, SIZE_MAX); /* The stream's flow control window bounds the size of this buffer. */
     request->next = channel->requests;
     request->link = &channel->requests;
     if (request->next != NULL)
@@ -318,7 +318,7 @@ void grpc_request_on_stream_closed(struct grpc_request *request, uint32_t error_
     request->stream_closed = true;
     request->reset_error = error_code;
     if (request->cancelled)
-        return; /* The next turn completes the cancellation. */
+        return; /* grpc_request_on_turn will complete the cancellation. */
     if (request->held.len == 0 && !request->paused)
         finish_closed(request);
 }
@@ -348,7 +348,7 @@ void grpc_request_on_turn(struct grpc_request *request)
         if (request->handler.on_writable != NULL)
             request->handler.on_writable(request);
     }
-    if (request->cancelled) /* on_writable has cancelled it, and another turn follows. */
+    if (request->cancelled) /* on_writable has cancelled the request, which schedules another call of this function. */
         return;
     if (!request->paused)
         deliver_held(request);

@@ -21,7 +21,7 @@ struct grpc_channel {
     struct grpc_channel_handler handler;
     void *owner;
     struct grpc_request *requests; /* List of all requests. */
-    struct grpc_request *due;      /* Requests to process in the next turn. */
+    struct grpc_request *due;      /* Requests whose deferred callbacks run in the next loop iteration. */
     uint32_t n_requests;
     bool goaway; /* The server has sent GOAWAY. */
     bool goaway_reported;
@@ -64,7 +64,7 @@ void grpc_request_free(struct grpc_request *request);
 /* Ends the request with a local status: resets the stream, calls on_end and frees the request. Call it only from the
  * loop. */
 void grpc_request_end(struct grpc_request *request, enum lapse_code code, const char *message);
-/* Runs the application's callbacks that are due in this turn. May free the request. */
+/* Runs the application's deferred callbacks for this request. May free the request. */
 void grpc_request_on_turn(struct grpc_request *request);
 
 /* Input handlers, in the order in which HTTP/2 calls them. All except on_header may free the request. */

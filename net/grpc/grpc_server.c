@@ -1,5 +1,5 @@
-/* The server's connection. It dispatches HTTP/2 callbacks to the calls, runs one timer for all of them, and runs the
- * application's deferred callbacks in the next turn. */
+/* The server's connection. It dispatches HTTP/2 callbacks to the calls, runs one timer for all calls, and runs the
+ * application's deferred callbacks before the event loop blocks again. */
 #include "net/grpc/grpc_server.h"
 
 #include <stdatomic.h>
@@ -204,7 +204,7 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
     int64_t due_ms = handle_connection_timeouts(connection, now_ms);
     struct grpc_call *next = NULL;
     for (struct grpc_call *call = connection->calls; call != NULL && h2->state == H2_OPEN; call = next) {
-        next = call->next; /* Callbacks cannot free `next`, because calls are freed only in a turn. */
+        next = call->next; /* Callbacks cannot free `next`, because calls are never freed inside the timer callback. */
         if (grpc_call_handle_timeouts(call, now_ms))
             due_ms = min_ms(due_ms, grpc_call_due_ms(call));
     }

@@ -37,12 +37,15 @@ struct grpc_method {
 };
 
 struct grpc_server_limits {
-    uint32_t streams_max;       /* 0 selects LIMIT_STREAMS_PER_CONNECTION. */
-    uint32_t message_in_max;    /* 0 selects LIMIT_MESSAGE_IN. */
-    uint32_t header_bytes_max;  /* 0 selects LIMIT_HEADER_BYTES. */
-    uint32_t frames_per_second; /* Control and empty frames. 0 selects LIMIT_CONTROL_FRAMES_PER_SECOND. */
-    uint32_t resets_per_second; /* Resets sent or received. 0 selects LIMIT_RESETS_PER_SECOND. */
-    uint32_t idle_timeout_ms;   /* Time without streams and frames. 0 selects LIMIT_CONNECTION_IDLE_MS. */
+    uint32_t streams_max;      /* Maximum number of concurrent calls. 0 selects LIMIT_STREAMS_PER_CONNECTION. */
+    uint32_t message_in_max;   /* Maximum size of a request message. 0 selects LIMIT_MESSAGE_IN. */
+    uint32_t header_bytes_max; /* Maximum size of a request's headers. 0 selects LIMIT_HEADER_BYTES. */
+    /* Maximum rate of control frames and empty frames. 0 selects LIMIT_CONTROL_FRAMES_PER_SECOND. */
+    uint32_t frames_per_second;
+    /* Maximum rate of stream resets, sent or received. 0 selects LIMIT_RESETS_PER_SECOND. */
+    uint32_t resets_per_second;
+    /* Time without streams and frames after which the connection is closed. 0 selects LIMIT_CONNECTION_IDLE_MS. */
+    uint32_t idle_timeout_ms;
     /* Timeout for receiving a request, from the start of its headers. With a streaming client, it applies to the first
      * message and to each later message once it has begun. 0 selects LIMIT_REQUEST_MS. */
     uint32_t request_timeout_ms;
@@ -74,7 +77,8 @@ struct grpc_connection *grpc_serve(uv_loop_t *loop, struct stream *stream, const
                                    void *owner);
 void *grpc_connection_owner(const struct grpc_connection *connection);
 const struct stream_peer *grpc_connection_peer(const struct grpc_connection *connection);
-/* Returns NULL after the stream has closed. The connection itself stays valid until on_close. */
+/* Returns the connection's byte stream, or NULL after the stream has closed. The connection itself stays valid until
+ * on_close. */
 struct stream *grpc_connection_stream(const struct grpc_connection *connection);
 uint32_t grpc_connection_calls(const struct grpc_connection *connection);
 /* Shuts down gracefully: sends GOAWAY, refuses new calls, and closes the connection when the open calls have finished
@@ -103,7 +107,7 @@ void *grpc_call_data(const struct grpc_call *call);
  * Returns false if the queue is now full, in which case the message is still queued and the caller must wait for
  * on_writable. Does nothing if the call has finished. */
 bool grpc_call_send(struct grpc_call *call, struct blob *message);
-/* Sends the queued output immediately instead of in the connection's next turn. Call it only from the loop, outside all
+/* Sends the queued output immediately instead of in the next loop iteration. Call it only from the loop, outside all
  * callbacks of the connection. It may run callbacks and free the call. */
 void grpc_call_flush(struct grpc_call *call);
 /* Finishes the call with a status, which is sent after the queued messages. `message` is sent only if the code is not

@@ -11,11 +11,12 @@
 #define TIMEOUT_DIGITS 8
 #define TIMEOUT_VALUE_MAX 99999999
 
-/* Each unit is `ms` / `per_ms` milliseconds, so that one table serves parsing and formatting. */
+/* The units of a grpc-timeout. Each unit is `ms` / `per_ms` milliseconds, so that one table serves parsing and
+ * formatting. */
 static const struct timeout_unit {
     char letter;
-    int64_t ms;     /* Milliseconds per unit, or 1 for smaller units. */
-    int64_t per_ms; /* Units per millisecond, or 1 for larger units. */
+    int64_t ms;     /* Milliseconds per unit, or 1 for units below a millisecond. */
+    int64_t per_ms; /* Units per millisecond, or 1 for units above a millisecond. */
 } timeout_units[] = {
     {'n', 1, 1000000}, {'u', 1, 1000}, {'m', 1, 1}, {'S', 1000, 1}, {'M', 60000, 1}, {'H', 3600000, 1},
 };

@@ -13,7 +13,7 @@ struct proxy_protocol;
 
 struct http1_options {
     const char *thread; /* Name of the server's thread. */
-    /* Callbacks for libmicrohttpd, which receive `arg`. The last two may be NULL. */
+    /* Callbacks for libmicrohttpd, which receive `arg`. `on_completed` and `may_connect` may be NULL. */
     MHD_AccessHandlerCallback on_request;
     MHD_RequestCompletedCallback on_completed;
     MHD_AcceptPolicyCallback may_connect;

@@ -27,16 +27,17 @@ _Static_assert(H2_OUTPUT_HIGH >= LIMIT_STREAM_LOW_WATER, "output must resume wit
 #define H2_DEFLATE_TABLE 1024u
 /* Per-field overhead as defined by HPACK (RFC 7541, section 4.1). */
 #define H2_HEADER_OVERHEAD 32
-/* Frames that one sent DATA frame may trigger: a WINDOW_UPDATE each for the stream and the connection. */
+/* Number of frames that the peer may send in response to one DATA frame: a WINDOW_UPDATE each for the stream and the
+ * connection. */
 #define H2_FRAMES_EARNED 2
 
 struct h2_output {
     size_t len;
-    size_t sent; /* Bytes in earlier pieces of this turn. */
+    size_t sent; /* Number of bytes already flushed in this round of output. */
     uint8_t bytes[H2_OUTPUT_PIECE];
 };
 
-/* See the section "Memory" below. */
+/* Size of the memory mapping for one nghttp2 session; see the section "Memory" below. */
 #define MAPPING_BYTES (20u * 1024)
 
 /* --- Closing ------------------------------------------------------------------------------------------------------ */
@@ -199,7 +200,8 @@ void h2_put(struct h2 *h2, struct slice bytes)
     }
 }
 
-/* Returns true if this turn has produced its share of output, so that other connections on the loop can run. */
+/* Returns true if the connection has produced its share of output for this loop iteration, so that other connections on
+ * the loop can run. */
 static bool turn_is_over(const struct h2 *h2)
 {
     return h2->output->sent + h2->output->len >= H2_OUTPUT_HIGH;
@@ -376,7 +378,8 @@ static void on_stream_close(struct stream *stream, const struct lapse_error *why
  *   | session, tables | frame buffer                                    |
  *   '---- resident ------'
  */
-#define FRAME_BYTES 16384 /* HTTP/2's smallest maximum frame size. Only the frame buffer is larger. */
+/* HTTP/2's smallest maximum frame size. Of the session's initial allocations, only the frame buffer is larger. */
+#define FRAME_BYTES 16384
 #define SMALL_BYTES 3904u
 
 static bool is_mapped(const struct h2 *h2, const void *block)
@@ -441,7 +444,7 @@ static nghttp2_session *create_session(struct h2 *h2, const struct h2_config *co
     nghttp2_option_set_no_auto_window_update(option, !config->server);
     nghttp2_option_set_max_deflate_dynamic_table_size(option, H2_DEFLATE_TABLE);
     nghttp2_option_set_no_closed_streams(option, 1);
-    /* Set nghttp2's limit above this file's limit, which reports a reason. */
+    /* Set nghttp2's limit on stream resets above this file's limit, because only this file's limit reports a reason. */
     nghttp2_option_set_stream_reset_rate_limit(option, 2 * ((uint64_t)config->resets_per_second + config->streams_max),
                                                2 * (uint64_t)config->resets_per_second);
     nghttp2_session *session = NULL;

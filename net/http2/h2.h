@@ -43,7 +43,7 @@ struct h2_role {
     /* The last callback, which frees the owner. */
     void (*on_freed)(struct h2 *h2);
     void (*on_refusal)(enum h2_refusal refusal); /* May be NULL. */
-    /* A frame was sent. The callback must not send anything on this stack. */
+    /* Reports that a frame was sent. The callback must not send output synchronously. */
     void (*on_frame_sent)(struct h2 *h2, const nghttp2_frame *frame);
 };
 
@@ -91,17 +91,19 @@ static inline int64_t h2_now(const struct h2 *h2)
 {
     return (int64_t)uv_now(h2->loop);
 }
-/* Schedules a turn. Call it after submitting anything to the session. */
+/* Schedules a turn, which runs the deferred callbacks and sends the output before the loop blocks again. Call it after
+ * submitting anything to the nghttp2 session. */
 void h2_wake(struct h2 *h2);
-/* Runs the scheduled turn, if any, immediately. Call it from the loop, outside all callbacks of this connection. A
- * caller with output for thousands of connections can thus flush each one while its data is still in the CPU cache. */
+/* Runs the deferred callbacks and sends the output immediately, if h2_wake has scheduled that work. Call it from the
+ * loop, outside all callbacks of this connection. A caller with output for thousands of connections can thus flush each
+ * connection while its data is still in the CPU cache. */
 void h2_turn_now(struct h2 *h2);
 /* Ensures that the timer fires no later than `due_ms`, on the clock of h2_now. */
 void h2_timer_at(struct h2 *h2, int64_t due_ms);
 /* Sets the timer to `due_ms`, even if that postpones it. */
 void h2_timer_set(struct h2 *h2, int64_t due_ms);
-/* Closes the connection with a GOAWAY in the next turn. Only the first call has an effect. `code` is OK for an orderly
- * shutdown. It is safe to call this function inside nghttp2 callbacks. */
+/* Closes the connection with a GOAWAY in the next loop iteration. Only the first call has an effect. `code` is OK for
+ * an orderly shutdown. It is safe to call this function inside nghttp2 callbacks. */
 void h2_end(struct h2 *h2, uint32_t h2_error, enum lapse_code code, const char *format, ...) LAPSE_PRINTF(4, 5);
 /* Closes the connection with ENHANCE_YOUR_CALM because the peer exceeded a limit, and counts the refusal. `what`
  * completes the message "closed because the peer sent ...". Returns the error that an nghttp2 callback must return. */
@@ -109,10 +111,11 @@ int h2_refuse(struct h2 *h2, enum h2_refusal refusal, const char *what);
 /* Counts a header field; on_header callbacks must call this first. Returns 0, or the error that the callback must
  * return. */
 int h2_count_header(struct h2 *h2, size_t name_len, size_t value_len);
-/* Charges one frame without a message to the budget. Returns the same as h2_count_header. */
+/* Charges a frame that carries no message to the connection's frame rate limit. Returns 0, or the error that the
+ * nghttp2 callback must return. */
 int h2_count_frame(struct h2 *h2);
 
-/* These are for nghttp2's send_data callback. h2_put appends bytes of the frame, and h2_put_done returns the value that
+/* Helpers for nghttp2's send_data callback. h2_put appends bytes of the frame, and h2_put_done returns the value that
  * the callback must return. */
 void h2_put(struct h2 *h2, struct slice bytes);
 int h2_put_done(const struct h2 *h2);

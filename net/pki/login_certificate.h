@@ -15,7 +15,7 @@
 
 #define LOGIN_KEY_BYTES 32
 
-/* A signer is immutable, so any thread may use it. */
+/* A node's intermediate CA for login certificates. It is immutable, so any thread may use it. */
 struct login_signer;
 
 /* Loads a signer from the PEM files that `lapse pki login-signer` creates. Returns INVALID_ARGUMENT or UNAUTHENTICATED
@@ -34,10 +34,12 @@ lapse_result login_request_key(struct slice request, uint8_t key[LOGIN_KEY_BYTES
                                struct lapse_error *error) LAPSE_MUST_USE;
 
 struct login_terms {
-    struct slice request;   /* The certificate request. Only its key is used. */
-    struct slice principal; /* In canonical form. net/tls/login_uri.h defines its URI. */
-    int64_t until_ms;       /* Expiry of the certificate, capped at that of the login and the signer. */
-    int64_t login_until_ms; /* Expiry of the login. Both times are rounded down to whole seconds. */
+    struct slice request; /* The certificate request. Only its key is used. */
+    /* The principal in canonical form. net/tls/login_uri.h defines its URI in the certificate. */
+    struct slice principal;
+    /* Expiry of the certificate. It is capped at the expiry of the login and of the signer's certificate. */
+    int64_t until_ms;
+    int64_t login_until_ms; /* Expiry of the login. This time and `until_ms` are rounded down to whole seconds. */
 };
 /* Issues a certificate and appends it and the signer's certificate to `chain` in PEM. Returns INVALID_ARGUMENT if the
  * request is invalid (see login_request_key) or the principal cannot be encoded. Returns FAILED_PRECONDITION if the

@@ -23,7 +23,7 @@ struct pki_authority {
  * releases `authority` even on failure. pki.h describes `passphrase`. */
 lapse_result pki_authority_load(const char *dir, const struct pki_kind *kind, const char *passphrase,
                                 struct pki_authority *authority, struct lapse_error *error) LAPSE_MUST_USE;
-/* Accepts a zeroed struct. */
+/* Frees the CA's certificate and key. Accepts a zeroed struct. */
 void pki_authority_release(struct pki_authority *authority);
 
 #endif

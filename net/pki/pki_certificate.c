@@ -9,7 +9,8 @@
 #include "base/check.h"
 
 #define SERIAL_BYTES 16
-/* The upper limit bounds the node's verification cost, because larger keys add little security. */
+/* Accepted sizes of RSA keys. The upper limit bounds the node's verification cost, and larger keys would add little
+ * security. */
 #define RSA_BITS_MIN 2048
 #define RSA_BITS_MAX 4096
 
@@ -113,7 +114,8 @@ static bool exclude_subtree(NAME_CONSTRAINTS *constraints, GENERAL_NAME *name)
     return false;
 }
 
-/* An empty name matches all names. The syntax of openssl.cnf cannot express it. */
+/* Excludes an empty DNS name and an empty email address, which match all names. The constraints are built directly,
+ * because the syntax of openssl.cnf cannot express an empty name. */
 bool pki_certificate_exclude_hosts(X509 *authority)
 {
     NAME_CONSTRAINTS *constraints = NAME_CONSTRAINTS_new();

@@ -10,7 +10,8 @@
 #include <openssl/pem.h>
 #include <openssl/pkcs12.h>
 
-/* Each guess at a passphrase costs five passes over 16 MiB. OpenSSL refuses to read keys that need 32 MiB. */
+/* With these scrypt parameters, each guess at a passphrase costs five passes over 16 MiB. The memory cost cannot be
+ * doubled, because OpenSSL refuses to read keys that need 32 MiB. */
 #define SCRYPT_N 16384
 #define SCRYPT_R 8
 #define SCRYPT_P 5

@@ -10,7 +10,8 @@
 
 #include "base/check.h"
 
-#define MARK_TEXT "login authority" /* Only informational, for tools that print the certificate. */
+/* Value of the login CA's marker extension. It is only informational, for tools that print the certificate. */
+#define MARK_TEXT "login authority"
 #define AUTHORITY_SCHEME "spiffe://"
 
 static int64_t unix_seconds(const ASN1_TIME *time)
@@ -144,9 +145,11 @@ uint64_t certificate_signer_node(const X509_NAME *name)
         index < 0 ? -1 : ASN1_STRING_to_UTF8(&utf8, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, index)));
     const bool fits = len >= 0 && slice_to_cstr(slice_of(utf8, (size_t)len), text, sizeof text);
     OPENSSL_free(utf8);
-    if (!fits) /* No CA has such a name, but a signer could pad its own. */
+    /* No genuine CA has such a long name, but a compromised signer could pad the issuer name in its certificates. */
+    if (!fits)
         return len < 0 ? 0 : UINT64_MAX;
-    /* An issuer name matches whatever its case, white space and string type (RFC 5280, 7.1), so a signer can vary them. */
+    /* Parse the name leniently. X.509 name matching ignores case, white space and string type (RFC 5280, 7.1), so a
+     * compromised signer could vary these in the issuer name of its certificates. */
     for (char *c = text; *c != '\0'; c++)
         *c = (char)tolower((unsigned char)*c);
     return sscanf(text, " lapse login signer of node %" SCNu64 " %c", &node, &rest) == 1 ? node : 0;

@@ -34,7 +34,8 @@ bool certificate_is_login_signer(X509 *certificate);
 bool certificate_set_login_end(X509 *certificate, int64_t end_s);
 /* Returns the login's expiry time in Unix seconds, or 0 if the extension is missing, duplicated or malformed. */
 int64_t certificate_login_end(const X509 *certificate);
-/* The common name of a login signer, followed by the ID of its node. The login CA has signed it, so a node cannot choose it. */
+/* The start of the common name of a login signer (a node's intermediate CA), which the node's ID follows. The login CA
+ * has signed the name, so a node cannot choose it. */
 #define CERTIFICATE_SIGNER_NAME "Lapse login signer of node "
 /* Returns the node ID in the name of a login signer, or 0 for any other name. Pass the subject of a signer, or the issuer
  * of a login's certificate. */

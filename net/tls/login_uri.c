@@ -28,7 +28,7 @@ static bool has_upper_case(struct slice text)
     return false;
 }
 
-/* RFC 3986, section 2.3. */
+/* Returns true for a character that a URI need not escape (RFC 3986, section 2.3). */
 static bool is_unreserved(uint8_t c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || strchr("-._~", c) != NULL;

@@ -79,8 +79,9 @@ typedef enum tls_opening (*tls_opening_cb)(struct stream *stream, struct slice *
 
 struct tls_options {
     const char *alpn; /* For example, "h2" or "lapse-peer/1". */
-    /* The next two options are for listeners whose clients are not Lapse programs. */
-    tls_opening_cb opening;        /* If it is NULL, TLS begins with the first byte. */
+    /* `opening` and `foreign_clients` are for listeners whose clients are not Lapse programs. */
+    /* Handles a cleartext exchange before TLS. If it is NULL, TLS begins with the first byte. */
+    tls_opening_cb opening;
     bool foreign_clients;          /* Clients may omit ALPN and the certificate, in which case their principal is "". */
     uint32_t handshake_timeout_ms; /* 0 selects 5000. */
     /* Timeout for resolving a name and for connecting to each of its addresses. 0 selects 1000. It is also the
@@ -100,10 +101,11 @@ struct tls_options {
      * yet called tls_stream_welcome. At the limit, a new connection evicts a pending one. A pending connection is
      * closed LIMIT_PENDING_CONNECTION_MS after its handshake. 0 disables both rules. */
     uint32_t pending_max;
-    /* A pending connection that has sent data is not evicted within this time after accept. 0 selects 250. */
+    /* Time after accept during which a pending connection that has sent data is not evicted. 0 selects 250. */
     uint32_t pending_grace_ms;
-    /* Reads input immediately. Other streams share LIMIT_TURN_NS per loop iteration and are served round-robin. Urgent
-     * streams should be few and busy, because they keep their buffers. */
+    /* If set, the stream's input is processed immediately. Streams without this flag share a time budget of
+     * LIMIT_TURN_NS per loop iteration and are served round-robin. Urgent streams should be few and busy, because they
+     * keep their buffers. */
     bool urgent;
     /* Optional callback for outgoing connections. The loop calls it when TCP has connected, before anything is sent.
      * Returning false closes the stream without a handshake, and on_close then reports OK. */
@@ -128,10 +130,10 @@ lapse_result tls_listen(uv_loop_t *loop, const char *host, uint16_t port, enum t
                         void *arg, struct tls_listener **listener, struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t tls_listener_port(const struct tls_listener *listener);
 void tls_listener_set_identity(struct tls_listener *listener, struct tls_identity *identity);
-/* Reports that another known client of a reconnect burst was admitted. While such reports arrive often enough, slots
- * are being freed anyway, so slow handshakes get a longer grace period before eviction. That also lets unauthenticated
- * peers occupy the port for longer, so call it only for a burst that a client cannot trigger. The listener must have
- * `pending_max` set. */
+/* Reports that the owner has admitted another known client during a reconnect burst. While these reports arrive often
+ * enough, slots for pending connections are being freed anyway, so slow handshakes get a longer grace period before
+ * eviction. The longer period also lets unauthenticated peers occupy the port for longer, so call this function only
+ * for a burst that a client cannot trigger. The listener must have `pending_max` set. */
 void tls_listener_extend_burst(struct tls_listener *listener);
 /* Stops accepting connections. Accepted streams stay open. The loop later calls `closed`, which may be NULL. */
 void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg), void *arg);
@@ -145,8 +147,8 @@ void tls_stream_probe_after(struct stream *stream, uint32_t ms);
  * the oldest attempt in progress. While it resolves a name, this is -1. */
 int tls_stream_socket(const struct stream *stream);
 
-/* Marks the peer of an open, accepted stream as known. The stream no longer counts as pending, and the owner must apply
- * its own limits to it. */
+/* Marks the peer of an open, accepted stream as known. The stream no longer counts against `pending_max`, and the owner
+ * must apply its own limits to it. */
 void tls_stream_welcome(struct stream *stream);
 
 /* Starts connecting to `host`, which is a name or an address, and reports the outcome through on_open or on_close.

@@ -17,25 +17,27 @@
 /* The Connection Attempt Delay that RFC 8305 recommends. */
 #define ATTEMPT_DELAY_MS 250u
 
-/* Attempts and the wake-up handle are allocated separately, because the dial may be freed before libuv has closed them. */
+/* One connection attempt. Attempts and the wake-up handle are allocated separately from struct tls_dial, which may be
+ * freed before libuv has closed their handles. */
 struct attempt {
     uv_poll_t poll; /* First member: free_handle frees the attempt through it. */
     int fd;
-    unsigned index; /* Index of its address. */
+    unsigned index; /* Index of the attempt's address in tls_dial.addresses. */
 };
 
 struct tls_dial {
     char *host;
     uint16_t port;
-    char *expect;                    /* May be NULL. */
+    char *expect;                    /* The principal that the server must have, or NULL for any node. */
     bool (*on_connected)(void *arg); /* May be NULL. */
     void *arg;
     struct resolver_request request;
-    uv_async_t *resolved; /* NULL unless the request is registered. */
+    uv_async_t *resolved; /* Wakes the loop when the DNS lookup completes. NULL unless `request` is registered. */
     struct resolver_addresses addresses;
-    struct attempt *attempts[LIMIT_RESOLVER_ADDRESSES]; /* NULL unless the attempt is in progress. */
-    unsigned started, failed, refused;                  /* Numbers of attempts. */
-    const char *connected_address;                      /* NULL until an attempt succeeds. */
+    /* The attempt for each address, or NULL if no attempt is in progress for that address. */
+    struct attempt *attempts[LIMIT_RESOLVER_ADDRESSES];
+    unsigned started, failed, refused; /* Numbers of connection attempts that have started, failed and been refused. */
+    const char *connected_address;     /* NULL until an attempt succeeds. */
 };
 
 static void start_next_attempt(struct tls_stream *stream);
@@ -80,7 +82,7 @@ static void cancel_attempts(struct tls_dial *dial)
             (void)close(detach_attempt(dial, dial->attempts[i]));
 }
 
-/* Returns the socket address of an attempt, and makes it the address that messages name. */
+/* Returns the socket address with this index, and records it as the peer address for error messages. */
 static struct sockaddr_storage select_address(struct tls_stream *stream, unsigned index)
 {
     struct sockaddr_storage address;
@@ -275,10 +277,12 @@ void tls_dial_cancel(struct tls_stream *stream)
     cancel_attempts(dial);
     if (dial->connected_address == NULL || stream->why.code == LAPSE_OK)
         return;
-    /* The handshake has failed. The kernel of a frozen server still accepts connections, so this address would win again. */
+    /* The handshake has failed, so move this address to the end of the list. The kernel of a frozen server still
+     * accepts connections, so the next connection would otherwise choose the same address. */
     if (dial->addresses.count > 1)
         resolver_demote(dial->host, dial->connected_address);
-    /* A saved address may belong to another server by now, so the caller should retry until the lookup completes. */
+    /* An address from the DNS cache file may belong to another server by now, so the caller should retry until the
+     * lookup completes. */
     if (dial->addresses.is_unconfirmed)
         stream->why.code = LAPSE_UNAVAILABLE;
 }

@@ -102,8 +102,8 @@ static lapse_result use_authorities(struct tls_identity *identity, const struct 
     X509 *certificate;
     while ((certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
         CHECK(sk_X509_push(certificates, certificate) > 0);
-        /* Ignore a CA that has already expired. Either its successor is in the file, or its certificates fail
-         * anyway. */
+        /* Record the validity of the CA that expires next. Ignore a CA that has already expired, because either its
+         * successor is in the file or its certificates fail anyway. */
         struct validity validity = certificate_validity(certificate);
         bool is_expired = validity.until_s * 1000 < tls_time_ms();
         if (!is_expired && (identity->authority.until_s == 0 || validity.until_s < identity->authority.until_s))
@@ -271,7 +271,8 @@ static void build_own_chain(const struct tls_identity *identity)
     STACK_OF(X509) *above = NULL;
     (void)SSL_CTX_get0_chain_certs(context, &above);
     if (sk_X509_num(above) <= 0) {
-        (void)SSL_CTX_set1_chain(context, identity->intermediates); /* The candidates for the next call. */
+        /* Provide the candidates from which the chain is built. */
+        (void)SSL_CTX_set1_chain(context, identity->intermediates);
         (void)SSL_CTX_build_cert_chain(context, SSL_BUILD_CHAIN_FLAG_UNTRUSTED | SSL_BUILD_CHAIN_FLAG_NO_ROOT |
                                                     SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR);
     }
@@ -359,8 +360,8 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     return result;
 }
 
-/* The identity that tls_identity_renew parsed last, for as long as it has references. The clients in a process usually
- * have the same files and can share it. */
+/* The identity that tls_identity_renew parsed last, or NULL once it has no references. The clients in a process usually
+ * have the same certificate files and can share this identity. */
 static pthread_mutex_t newest_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct tls_identity *newest;
 

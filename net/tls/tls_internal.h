@@ -29,7 +29,7 @@ struct tls_identity {
     SSL_CTX *context; /* Serves both the client and the server role. */
     char principal[LIMIT_PRINCIPAL + 1];
     char domain[LIMIT_PRINCIPAL + 1];
-    char **denied; /* Sorted thumbprints and principals. */
+    char **denied; /* The deny list: sorted certificate thumbprints and principals. */
     size_t denied_count;
     struct validity authority;    /* Validity of the CA that expires next. */
     STACK_OF(X509_CRL) * revoked; /* The CRLs in the CA file. */
@@ -86,19 +86,20 @@ struct tls_stream {
     /* State of a pending connection (tls_pending.c). */
     struct tls_pending_set *pending; /* NULL unless the connection is pending. */
     uint32_t network;
-    uint64_t accepted_at, accepted_turn; /* uv_now and the loop's turn number at accept. */
+    uint64_t accepted_at, accepted_turn; /* Values of uv_now and of the loop's iteration counter at accept. */
     bool has_sent_data;                  /* The peer has sent data. */
     TAILQ_ENTRY(tls_stream) pending_entry;
 
     /* Reading. */
     struct slice input; /* Ciphertext that OpenSSL may consume. It is set only during a call into OpenSSL. */
-    struct buf held;    /* Ciphertext that is buffered because the stream is paused or out of time. */
+    /* Ciphertext that is buffered because the stream is paused or the loop's time budget is exhausted. */
+    struct buf held;
     bool reading;
     bool paused;       /* The owner has paused reading. */
-    bool is_throttled; /* The stream has read its share of this turn. */
+    bool is_throttled; /* The stream has read LIMIT_STREAM_TURN bytes in this loop iteration. */
     uint64_t turn;
     size_t turn_bytes;
-    int end; /* libuv's status for a close by the peer whose handling is queued, or 0. */
+    int end; /* libuv's status if the peer has closed the connection and the close is not handled yet, or 0. */
 
     /* Writing. */
     struct buf plain; /* Bytes from stream_write that are not encrypted yet. */
@@ -120,7 +121,7 @@ struct tls_stream {
 
     bool dirty;
     TAILQ_ENTRY(tls_stream) dirty_entry;
-    uint32_t queue_owner; /* The stream's owner in the fair queue: a hash of its principal. */
+    uint32_t queue_owner; /* The stream's key in the round-robin queue: a hash of the peer's principal. */
     struct fair_entry queue_entry;
 };
 
@@ -130,8 +131,9 @@ TAILQ_HEAD(tls_stream_list, tls_stream);
 struct tls_pending_set {
     struct tls_stream_list all; /* Oldest first. */
     uint32_t n, max, grace_ms;
-    uint64_t burst_until;               /* End of the current reconnect burst, on the clock of uv_now. */
-    uint32_t by_network[PEER_NETWORKS]; /* Connections per network. Networks that share a slot are summed. */
+    uint64_t burst_until; /* End of the current reconnect burst, on the clock of uv_now. */
+    /* Number of pending connections from each network. Networks that share a slot are summed. */
+    uint32_t by_network[PEER_NETWORKS];
 };
 
 struct tls_listener {
@@ -159,14 +161,14 @@ struct tls_loop {
     uv_idle_t idle;
     unsigned handles;
     struct tls_stream_list dirty;
-    struct fair_queue queue;  /* Non-urgent streams with input that exceeded the turn's time budget. */
-    uint64_t turn, turn_at;   /* Number of the current turn, and uv_now at its start. */
-    uint64_t read_ns;         /* Time spent on input of non-urgent streams in this turn. */
-    unsigned handshake_steps; /* Handshake steps and accepts that remain in this turn. */
+    struct fair_queue queue;  /* Non-urgent streams whose input did not fit into the time budget of a loop iteration. */
+    uint64_t turn, turn_at;   /* Number of the current loop iteration, and uv_now at its start. */
+    uint64_t read_ns;         /* Time spent on the input of non-urgent streams in this loop iteration. */
+    unsigned handshake_steps; /* Handshake steps and accepts that are still allowed in this loop iteration. */
     unsigned accepts;
     TAILQ_HEAD(, tls_listener) listeners; /* Listeners with a connection that waits to be accepted. */
-    uv_timer_t accept_retry;              /* Wakes the loop to check for a free pending slot. */
-    struct buf output; /* Ciphertext from the current call into OpenSSL. It is empty between calls. */
+    uv_timer_t accept_retry; /* Wakes the loop to check whether a slot for a pending connection has become free. */
+    struct buf output;       /* Ciphertext from the current call into OpenSSL. It is empty between calls. */
     uint8_t input[TLS_READ_BYTES];
     uint8_t record[TLS_RECORD_BYTES];
     struct tls_loop *next;
@@ -177,17 +179,18 @@ struct tls_loop *tls_loop_get(uv_loop_t *loop);
 void tls_loop_put(struct tls_loop *loop);
 /* Schedules tls_stream_service before the loop next blocks. */
 void tls_loop_mark(struct tls_stream *stream);
-/* Queues a stream whose buffered input must wait for the next time budget. */
+/* Queues a stream whose buffered input must wait for the time budget of the next loop iteration. */
 void tls_loop_queue(struct tls_stream *stream);
-/* Queues a listener whose connection cannot be accepted in this turn. */
+/* Queues a listener whose connection cannot be accepted in this loop iteration. */
 void tls_loop_defer_accept(struct tls_listener *listener);
 void tls_loop_cancel_accept(struct tls_listener *listener);
-/* Returns true if the stream's input may be processed in this turn. */
+/* Returns true if the time budget allows processing the stream's input in this loop iteration. */
 bool tls_loop_has_time(const struct tls_stream *stream);
-/* Uses up the turn's remaining time budget, unless the stream is urgent. */
+/* Uses up the remaining time budget of this loop iteration, unless the stream is urgent. */
 void tls_loop_exhaust_budget(struct tls_stream *stream);
 
-/* tls_listen.c: accepts the waiting connection. Returns false if no pending slot is available. */
+/* tls_listen.c: accepts the waiting connection. Returns false if the listener is at its limit of pending connections
+ * and cannot evict any. */
 bool tls_listener_try_accept(struct tls_listener *listener);
 
 /* tls_stream.c */
@@ -212,8 +215,8 @@ void tls_address_print(const struct sockaddr *address, char *out, size_t size);
 
 /* tls_pending.c */
 void tls_pending_init(struct tls_pending_set *pending, const struct tls_settings *settings);
-/* Ensures a free slot for one more connection, evicting another if necessary. Returns false if none can be evicted
- * yet. */
+/* Ensures a free slot for one more pending connection, evicting another connection if necessary. Returns false if no
+ * connection can be evicted yet. */
 bool tls_pending_reserve_slot(struct tls_pending_set *pending);
 void tls_pending_add(struct tls_pending_set *pending, struct tls_stream *stream, const struct sockaddr *address);
 /* Counts a connection for the network of `address`. Does nothing unless the connection is pending. */
@@ -233,7 +236,8 @@ void tls_dial_cancel(struct tls_stream *stream);
 int tls_dial_socket(const struct tls_dial *dial);
 /* Returns the principal that the server must have, or NULL for any node. */
 const char *tls_dial_expect(const struct tls_dial *dial);
-/* Handles the phase deadline: stops waiting for the resolver, starts the next connection attempt, or fails. */
+/* Handles the timeout of a stream that is not connected yet: stops waiting for the resolver, starts the next connection
+ * attempt, or fails the stream. */
 void tls_dial_timed_out(struct tls_stream *stream);
 
 /* tls_time.c: returns an upper bound of the current time, which is at least tls_time_ms. It is derived from

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* Limits the connections that unauthenticated peers can queue ahead of a known client to about one second's worth
- * (tls_pending.c). */
+/* The listen backlog. It limits the connections that unauthenticated peers can queue ahead of a known client to the
+ * number that is accepted in about one second (tls_pending.c). */
 #define BACKLOG 1024
 
 static void refuse_connection(struct tls_stream *stream)

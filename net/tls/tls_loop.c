@@ -27,11 +27,13 @@
 
 /* Interval at which a deferred accept is retried. */
 #define ACCEPT_RETRY_MS 5
-/* While streams are queued, each such period of a turn's duration allows one more handshake step. */
+/* While streams wait for their input to be processed, one more handshake step is allowed for each BUSY_STEP_MS that the
+ * previous loop iteration took. */
 #define BUSY_STEP_MS 4
 
 static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
-/* A hash table, because a program may have thousands of loops, one per client. */
+/* A hash table that maps each libuv loop to its struct tls_loop. A program may have thousands of loops, one per
+ * client. */
 static struct tls_loop *registry[251];
 
 static struct tls_loop **registry_row(const uv_loop_t *uv)

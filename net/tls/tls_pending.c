@@ -17,13 +17,14 @@
 
 #include "base/minmax.h"
 
-/* A connection that has sent nothing gets only this fraction of the grace period, because a client sends its first
- * bytes immediately. */
+/* A connection that has sent nothing gets the eviction grace period divided by this number, because a real client sends
+ * its first bytes immediately. */
 #define SILENT_GRACE_DIVISOR 12u
-/* Factor by which a burst extends the grace period. A burst lasts while clients are admitted fast enough to free all
- * slots within the extended period. */
+/* Factor by which a reconnect burst extends the eviction grace period. A burst lasts while clients are admitted fast
+ * enough to free all slots within the extended period. */
 #define BURST_GRACE_FACTOR 8u
-/* A burst ends at most this many normal grace periods after its last admission. */
+/* Maximum time for which a reconnect burst continues after the last client was admitted, as a multiple of the normal
+ * grace period. */
 #define BURST_PERIODS_MAX 4u
 
 void tls_pending_init(struct tls_pending_set *pending, const struct tls_settings *settings)
@@ -34,8 +35,8 @@ void tls_pending_init(struct tls_pending_set *pending, const struct tls_settings
 
 enum progress { PROGRESS_NONE, PROGRESS_DATA, PROGRESS_CERTIFICATE, PROGRESS_PROTECTED };
 
-/* Returns true if the connection may be evicted. It is protected for at least two turns, because its first bytes are
- * read in the turn after accept. */
+/* Returns true if the connection may be evicted. It is protected for at least two loop iterations, because its first
+ * bytes are read in the iteration after accept. */
 static bool is_past_grace_period(const struct tls_stream *stream)
 {
     uint64_t now = uv_now(stream->loop->loop), age_ms = now - stream->accepted_at;

@@ -7,7 +7,8 @@
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define CONNECT_TIMEOUT_MS 1000
 #define STALL_TIMEOUT_MS 10000
-/* Time for a handshake and for the owner to identify the peer. 256 handshakes take 0.15 s of CPU time. */
+/* Default time after accept during which a connection is not evicted, so that it can complete its handshake and be
+ * identified. 256 handshakes take 0.15 s of CPU time. */
 #define PENDING_GRACE_MS 250
 
 static uint32_t or_default(uint32_t value, uint32_t fallback)

@@ -23,7 +23,8 @@
 #define KEEP_BYTES (256u * 1024)
 /* Number of progress checks per stall timeout. A stall is thus detected within the timeout plus a quarter. */
 #define STALL_STRIKES 4u
-/* Maximum interval between expiry checks, because the wall clock may be stepped. */
+/* Maximum interval between checks of the peer certificate's expiry. The check is repeated because the wall clock may be
+ * stepped. */
 #define EXPIRY_CHECK_MS_MAX (60 * 1000)
 
 static void arm_timer(struct tls_stream *stream);
@@ -87,7 +88,7 @@ void tls_stream_abort(struct tls_stream *stream, enum lapse_code code, const cha
 
 static void on_shutdown(uv_shutdown_t *request, int status)
 {
-    (void)request, (void)status; /* The peer's FIN, a reset or the deadline ends the lingering. */
+    (void)request, (void)status; /* The stream closes later, on the peer's FIN, a reset or the linger timeout. */
 }
 
 /* Clears stale errors, which would otherwise be attributed to the next OpenSSL call. Peeking is cheaper than
@@ -264,7 +265,8 @@ static lapse_result tls_write(struct stream *stream, struct slice bytes)
         buf_consume(&tls->plain, tls->plain_start);
         tls->plain_start = 0;
     }
-    /* The buffer's maximum is twice the send limit, so it also holds the part that has been sent. */
+    /* The buffer's maximum size is twice the send limit, so the new bytes fit even if sent bytes have not been removed
+     * yet. */
     lapse_result result = buf_append(&tls->plain, bytes.data, bytes.len);
     if (!lapse_is_ok(result))
         return result;
@@ -365,8 +367,8 @@ static void step_handshake(struct tls_stream *stream)
         become_open(stream);
 }
 
-/* Returns true if the stream may perform a handshake step now. Servers are limited to a few steps per turn, because
- * unauthenticated peers can trigger signatures and must not delay known peers. */
+/* Returns true if the stream may perform a handshake step now. Servers are limited to a few steps per loop iteration,
+ * because unauthenticated peers can trigger signatures and must not delay known peers. */
 static bool take_handshake_step(struct tls_stream *stream)
 {
     if (!SSL_is_server(stream->ssl))
@@ -510,7 +512,8 @@ static bool wants_reading(const struct tls_stream *stream)
     }
 }
 
-/* Starts or stops reading according to the stream's state. No other function does so. */
+/* Starts or stops reading from the socket according to the stream's state. No other function starts or stops
+ * reading. */
 static void set_reading(struct tls_stream *stream)
 {
     bool wanted = wants_reading(stream);

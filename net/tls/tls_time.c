@@ -39,8 +39,8 @@ int64_t tls_latest_ms(void)
     int64_t own_ms = atomic_load_explicit(&own_not_before_ms, memory_order_relaxed);
     if (offset_ms != UNKNOWN && clock_boot_ms() + offset_ms > latest_ms)
         latest_ms = clock_boot_ms() + offset_ms;
-    /* Certificates are not issued for the future, so this clock must be slow. Allow one more day, because the peers'
-     * certificates may have been issued later on the same day. */
+    /* This process's own certificate is not valid yet. Certificates are not issued for the future, so the clock must be
+     * slow. Allow one more day, because the peers' certificates may have been issued later on the same day. */
     if (own_ms > now_ms && own_ms + DAY_MS > latest_ms)
         latest_ms = own_ms + DAY_MS;
     return latest_ms;

@@ -48,7 +48,8 @@ static lapse_result uri_of_names(GENERAL_NAMES *names, const char *source, char 
     return lapse_ok();
 }
 
-/* Determines the principal's trust domain. A URI of the form lapse:user:NAME has none and uses its signer's. */
+/* Determines the principal's trust domain. A URI of the form lapse:user:NAME contains no domain, so the domain of the
+ * signing CA applies. */
 static lapse_result domain_of(const char *principal, const X509 *signer, const char *source,
                               char domain[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
 {
@@ -172,7 +173,8 @@ static bool is_login(const STACK_OF(X509) * chain)
     return false;
 }
 
-/* Enforces the restrictions on login signers, which limit the damage if a node's signer is stolen. */
+/* Enforces the restrictions on login certificates, which limit the damage if a node's signing key for logins is
+ * stolen. */
 static lapse_result check_login(const STACK_OF(X509) * chain, bool server, const char *domain, struct stream_peer *peer,
                                 struct lapse_error *error)
 {
@@ -323,7 +325,7 @@ static bool verify_chain(X509_STORE_CTX *store, const struct tls_identity *ident
 static lapse_result verify_peer(X509_STORE_CTX *store, const struct tls_identity *identity, struct tls_stream *stream)
 {
     struct lapse_error *error = &stream->why;
-    bool server = SSL_is_server(stream->ssl) == 0; /* The peer's role. */
+    bool server = SSL_is_server(stream->ssl) == 0; /* True if the peer is the server. */
     if (!verify_chain(store, identity, tls_time_ms() / 1000))
         return explain_chain(X509_STORE_CTX_get_error(store), stream->peer.address, error);
     lapse_result result = check_chain(identity, X509_STORE_CTX_get0_chain(store), server, &stream->peer, error);

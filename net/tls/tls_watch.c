@@ -9,7 +9,8 @@
 
 #define POLL_INTERVAL_MS 2000
 #define SETTLE_MS 500
-/* Files can become usable without changing, for example when a certificate becomes valid or a disk recovers. */
+/* Interval between attempts to load unusable files. Files can become usable without changing, for example when a
+ * certificate becomes valid or a disk recovers. */
 #define RETRY_MS 10000
 
 static void on_settled(uv_timer_t *timer)
@@ -53,8 +54,8 @@ static uv_fs_poll_t *start_polling(struct tls_watch *watch, const char *path)
     return file;
 }
 
-/* This uses new handles, because restarting a handle during its stat aborts the program. In libuv 1.44 to 1.51 the old
- * stat continues, and an assertion in fs-poll.c fails. */
+/* Creates new polling handles instead of restarting the old handles, because a restart during a stat aborts the
+ * program. In libuv 1.44 to 1.51 the old stat continues, and an assertion in fs-poll.c fails. */
 void tls_watch_set_files(struct tls_watch *watch, const struct tls_files *files)
 {
     const char *const paths[] = {files->certificate, files->key, files->ca_file, files->deny_list};
