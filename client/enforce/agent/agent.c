@@ -30,14 +30,15 @@ struct agent {
     struct agent_http *http;
     struct ext_authz *ext_authz;
     struct closer *closer; /* Owned here until `connections` takes it over. NULL if connections are not closed. */
-    /* An agent has at most one of these three kinds of work. Other threads may read them before they are set. */
+    /* At most one of `local`, `connections` and `programs` is set. Other threads may read them before they are set. */
     _Atomic(struct agent_local *) local;
     _Atomic(struct connections *) connections;
     _Atomic(struct programs *) programs;
     _Atomic(bool) is_scan_requested;
     /* The directory for programs or connections, below point.state-directory; "" if there is none. */
     char directory[AGENT_PATH_SIZE + sizeof "/connections"];
-    int directory_lock; /* an agent that closes connections holds it until the process exits; otherwise -1 */
+    /* The lock on `directory`, or -1. An agent that closes connections holds the lock until its process exits. */
+    int directory_lock;
     bool stopping;
     bool closer_died; /* The agent can no longer close connections, although it registered as able to. */
 };
@@ -57,7 +58,8 @@ static void on_terminate_session(void *point, struct lapse_guard_session *sessio
         agent_local_on_end_session(point, session, ending);
 }
 
-/* Passes the guard's request on. It may arrive before the agent has opened its work, so both threads call this. */
+/* Starts the scan for an earlier agent's sessions, if the guard has requested it. The request may arrive before the
+ * agent is ready to scan, so both the guard's thread and the main thread call this function. */
 static void start_scan(struct agent *agent)
 {
     const bool is_open = agent->connections != NULL || agent->programs != NULL || agent->local != NULL;
@@ -172,7 +174,8 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
     return point_location(agent->directory, detail, name, error);
 }
 
-/* Names the location of this agent's work. Leaves `name` empty if no later agent could find that work. */
+/* Names this agent's location, which identifies where a later agent can find its sessions (common/location.h). Leaves
+ * `name` empty if no later agent could find them. */
 static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
 {
     const struct agent_config *config = agent->config;
@@ -185,7 +188,8 @@ static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SI
         name_directory(agent, "programs");
         return point_location(config->point.state_directory, "programs", name, error);
     }
-    /* The directory gets no ID. A reboot empties it and terminates all sessions, which the next scan must be able to report. */
+    /* The location omits the random ID that point_location stores in a directory. A reboot empties the session
+     * directory and terminates all sessions, and the next agent needs the same location to report that. */
     (void)snprintf(detail, sizeof detail, "%s,pid:%" PRIu64, config->local_state, point_namespace("pid"));
     return point_location("", detail, name, error);
 }
@@ -210,14 +214,15 @@ static lapse_result start_point(struct agent *agent, bool accept_new_history, st
     const struct point_options options = {
         .config = &config->point,
         .accept_new_history = accept_new_history,
-        .guard = {.scope = scope,
-                  .n_scope = config->n_scope,
-                  .locations = locations,
-                  .n_locations = location[0] == '\0' ? 0 : config->n_scope,
-                  .termination = agent->closer != NULL ? LAPSE_TERMINATION_WHILE_RUNNING : config->ends,
-                  .use_share = config->use_share,
-                  .terminate_timeout_ms = end_ms + end_ms / 10,
-                  /* The margin lets the agent report its own reason first. */},
+        .guard =
+            {.scope = scope,
+             .n_scope = config->n_scope,
+             .locations = locations,
+             .n_locations = location[0] == '\0' ? 0 : config->n_scope,
+             .termination = agent->closer != NULL ? LAPSE_TERMINATION_WHILE_RUNNING : config->ends,
+             .use_share = config->use_share,
+             .terminate_timeout_ms = end_ms + end_ms / 10,
+             /* The guard's timeout has a margin, so that the agent reports a failed termination first, with the reason. */},
         .callbacks = {.guard = {.on_terminate_session = on_terminate_session,
                                 .on_scan = on_scan,
                                 .on_move_session = has_terminals ? agent_local_on_move_session : NULL,

@@ -27,7 +27,8 @@ struct catalog_sender {
     bool is_sent;     /* The catalog has been or is being sent. Clear this when the catalog may have changed. */
     int64_t again_ms; /* Boot time before which no retry starts. */
     struct lapse_client *client; /* Set while a request is in flight. */
-    atomic_bool answered;        /* Set by the client's thread after it has written `outcome`. */
+    /* The cluster has responded. The client's thread sets this member after it has written `outcome`. */
+    atomic_bool answered;
     struct lapse_error outcome;
     enum lapse_code logged; /* The last result, so that a recurring failure is logged once. */
 };

@@ -24,7 +24,7 @@ bool point_address_parse(const char *text, bool *local)
     const char *colon = strrchr(text, ':');
     *local = strncmp(text, "unix:/", 6) == 0;
     if (*local)
-        return strlen(text) < 108; /* struct sockaddr_un */
+        return strlen(text) < 108; /* 108 is the size of sun_path in struct sockaddr_un. */
     if (colon == NULL || !slice_to_cstr(slice_of(text, (size_t)(colon - text)), host, sizeof host) ||
         !setting_take_number(colon + 1, 0, UINT16_MAX, &port))
         return false;
@@ -200,7 +200,8 @@ lapse_result point_config_check(const struct point_config *config, struct lapse_
     tls_identity_unref(identity);
     if (lapse_is_ok(result))
         return result;
-    /* Keep an expired certificate distinct, because a later start succeeds once it has been renewed. */
+    /* An expired certificate keeps its own error code, because a later start succeeds once the certificate has been
+     * renewed. */
     return lapse_fail(error, result.code == LAPSE_UNAUTHENTICATED ? LAPSE_UNAUTHENTICATED : LAPSE_FAILED_PRECONDITION,
                       "[cluster] %s", inner.message);
 }

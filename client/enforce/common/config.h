@@ -25,7 +25,8 @@ struct point_config {
     uint32_t max_stale_ms;
     uint32_t grants_max;
     char state_directory[AGENT_PATH_SIZE]; /* "": state is kept in memory only */
-    /* Files in that directory, or "". The guard has its own, because it stores only a confirmed membership. */
+    /* The files in `state_directory` that store the cluster's membership, or "". The guard has a separate file, because
+     * it stores only a confirmed membership. */
     char guard_membership_file[AGENT_PATH_SIZE + 32], client_membership_file[AGENT_PATH_SIZE + 32];
     /* [metrics] "127.0.0.1:7482", "[::1]:7482" or "unix:/run/lapse/metrics.sock"; "" disables the port. The address
      * must be local unless `readers` lists the allowed networks. */
@@ -38,8 +39,8 @@ struct point_config {
 
 extern const struct setting point_settings[];
 
-/* Reads `file`. `others` are up to three parts with the program's own settings. On failure, returns FAILED_PRECONDITION
- * with "FILE:LINE: ..." and leaves `config` unchanged. */
+/* Reads `file`. `others` are up to three tables with the program's own settings. On failure, returns
+ * FAILED_PRECONDITION with "FILE:LINE: ..." and leaves `config` unchanged. */
 lapse_result point_config_load(const char *file, const struct settings_part *others, size_t n,
                                struct point_config *config, struct lapse_error *error) LAPSE_MUST_USE;
 /* Like point_config_load, for a program that is not an enforcement point. Its file has no [point] section. */

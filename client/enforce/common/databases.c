@@ -55,7 +55,8 @@ lapse_result databases_add_role(struct database_role *roles, uint32_t *n, size_t
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many roles; the limit is %u", LIMIT_DATABASE_ROLES);
     result = setting_take_text(value, roles[*n].name, name_max + 1, error);
     if (lapse_is_ok(result))
-        CHECK(slice_to_cstr(slice_str(action), roles[(*n)++].action, sizeof roles->action)); /* validated above */
+        /* The action's length was validated above. */
+        CHECK(slice_to_cstr(slice_str(action), roles[(*n)++].action, sizeof roles->action));
     return result;
 }
 

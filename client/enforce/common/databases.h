@@ -17,13 +17,14 @@ struct databases {
     const char *program; /* Name of the program that owns the file. */
     const struct setting *table;
     void *first; /* Array with one struct per section. Each struct starts with the name. */
-    size_t size; /* Size of one such struct. */
+    size_t size; /* Size of one element of `first`. */
     uint32_t *n, n_max, name_max;
 };
 /* Finds the section with this name, or adds it with default values. Fails with INVALID_ARGUMENT. */
 lapse_result databases_get(const struct databases *databases, const char *name, void **item,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Like settings_take_live. Added and removed sections require a restart. */
+/* Applies the settings of `fresh` that can change without a restart (see settings_take_live). Added and removed
+ * sections require a restart. */
 void databases_apply_live(const struct databases *config, const struct databases *fresh, struct buf *changed,
                           struct buf *held);
 

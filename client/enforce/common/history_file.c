@@ -24,7 +24,7 @@
 /* The member "version" of the history file. Releases 0.1 to 0.4 wrote none. */
 #define HISTORY_VERSION 1
 
-/* One of the files, and its newest content. */
+/* One of the two history files, and its newest content. */
 struct kept {
     char path[PATH_SIZE];
     char text[TEXT_SIZE];
@@ -34,9 +34,10 @@ struct kept {
 struct history_file {
     uint8_t head[LAPSE_GUARD_HEAD_MAX];
     size_t head_len;
-    struct lapse_guard_history known; /* Epoch 0 means none. */
-    pthread_t writer;                 /* Writes the files, so that no other thread waits for the disk. */
-    pthread_mutex_t lock;             /* Protects the members below. */
+    /* The position in the cluster's history that was read at startup. Epoch 0 means that none was stored. */
+    struct lapse_guard_history known;
+    pthread_t writer;     /* Writes the files, so that no other thread waits for the disk. */
+    pthread_mutex_t lock; /* Protects the members below. */
     pthread_cond_t news;
     struct kept head_text, known_text;
     bool ends;

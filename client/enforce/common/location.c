@@ -15,7 +15,7 @@
 #define ID_FILE "location-id"
 #define ID_BYTES 16
 #define LINE_SIZE 64
-/* The name shows this many bytes of the hash, after as much readable text as fits. */
+/* A location's name consists of as much readable text as fits, followed by this many bytes of a hash. */
 #define HASH_BYTES 8
 
 /* Reads the first line of a file. Returns false, with errno set, if the file cannot be read. */
@@ -53,7 +53,7 @@ lapse_result point_location(const char *directory, const char *detail, char name
     if (!lapse_is_ok(result))
         return result;
     CHECK(gethostname(host, sizeof host) == 0);
-    (void)read_line("/etc/machine-id", machine_id); /* many containers have none */
+    (void)read_line("/etc/machine-id", machine_id); /* Ignore a failure, because many containers have no machine ID. */
 
     const char *const parts[] = {host, machine_id, directory, directory_id, detail};
     struct slice pieces[ARRAY_LEN(parts)];

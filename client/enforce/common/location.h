@@ -1,4 +1,5 @@
-/* Names the location of an enforcement point's work on this host (docs/concepts/revocations.md). */
+/* Names an enforcement point's location on this host (docs/concepts/revocations.md). A later process with the same
+ * location can scan for the sessions that an earlier process has left. */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_LOCATION_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_LOCATION_H
 
@@ -19,8 +20,8 @@
  * written. */
 lapse_result point_location(const char *directory, const char *detail, char name[POINT_LOCATION_SIZE],
                             struct lapse_error *error) LAPSE_MUST_USE;
-/* Gives later processes another location for `directory`. Call it before admitting work that no scan can find. Returns
- * false, with errno set, on failure. */
+/* Changes the location that later processes derive from `directory`, so that their scans do not count for this process.
+ * Call it before admitting a session that no scan can find. Returns false, with errno set, on failure. */
 bool point_location_discard(const char *directory) LAPSE_MUST_USE;
 /* Returns a number that identifies one of this process's namespaces ("net", "pid", "cgroup"), or 0 if /proc does not show
  * it. The kernel reuses a number only after the namespace has been destroyed with all of its processes and sockets. */

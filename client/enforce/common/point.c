@@ -158,7 +158,8 @@ static void on_timer(uv_timer_t *timer)
     int64_t paused_ms = clock_paused_news_ms();
     if (paused_ms > 0)
         log_warn("detected that this machine and its clock were paused", LOG_I64("ms", paused_ms));
-    notify_watchdog(); /* A hung process terminates no sessions, so systemd must detect it. */
+    /* Notify systemd's watchdog, which must detect a hung process, because a hung process terminates no sessions. */
+    notify_watchdog();
     lapse_guard_get_status(point->guard, &status);
     if (status.state == LAPSE_GUARD_STARTING && status.message[0] != '\0' &&
         clock_boot_ms() >= point->starting_log_ms) {

@@ -23,8 +23,8 @@ struct point;
 
 /* Program-specific behavior. */
 struct point_callbacks {
-    /* These receive the point as `arg`. The point itself logs state changes and terminal grants, and saves the
-     * history. */
+    /* The guard's callbacks, which receive the point as `arg`. The point itself logs state changes and grants that have
+     * reached a final state, and saves the history. */
     struct lapse_guard_callbacks guard;
     /* Reloads the configuration on SIGHUP. Appends the names of changed settings to `changed`, and of settings that
      * require a restart to `held`. On failure, nothing has changed. */
@@ -44,9 +44,10 @@ struct point_callbacks {
 
 struct point_options {
     const struct point_config *config; /* Borrowed until point_end. */
-    bool accept_new_history;           /* Set the saved cluster history aside. */
-    /* Scope, address, locations and session options. `max_work_ms` is the default of the setting. The other options
-     * come from `config`. */
+    /* Rename the saved history files and accept the cluster's current history (history_file.h). */
+    bool accept_new_history;
+    /* The guard's scope, address, locations and session options. Its `max_work_ms` applies if the configuration does
+     * not set point.max-work-ms. The other options come from `config`. */
     struct lapse_guard_options guard;
     struct point_callbacks callbacks;
 };

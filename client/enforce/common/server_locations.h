@@ -15,8 +15,8 @@ bool server_host_is_local(const char *host);
 /* Adds the location "SERVER,KIND=NAME", and borrows `pattern`. If `is_local`, the location also names this host. */
 void server_locations_add(struct server_locations *locations, const char *pattern, const char *server, bool is_local,
                           const char *kind, const char *name);
-/* Call it after the last addition. If the locations exceed LIMIT_LOCATIONS, it replaces consecutive locations of a pattern
- * with one hash. Only a successor with exactly the same locations matches that hash. */
+/* Reduces the list if it exceeds LIMIT_LOCATIONS, by replacing consecutive locations of a pattern with one hash. Only a
+ * later process with exactly the same locations matches that hash. Call it after the last addition. */
 void server_locations_fit(struct server_locations *locations);
 void server_locations_free(struct server_locations *locations);
 

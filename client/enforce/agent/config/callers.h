@@ -13,7 +13,7 @@
 struct agent_callers {
     uint32_t uids[LIMIT_LOCAL_UIDS];
     uint32_t n;
-    bool system; /* Also allow all system accounts, which services use and people do not. */
+    bool system; /* Also allow all system accounts, which are the accounts of services and not of people. */
 };
 
 bool agent_callers_contain(const struct agent_callers *callers, uid_t uid);

@@ -122,7 +122,7 @@ static lapse_result set_ports(const struct setting *setting, const char *value, 
 
 static const char *const ends[] = {"none", "sessions", NULL};
 
-/* Rows with only a name are shared by all enforcement points (client/enforce/common/config.c). */
+/* A row with only a name stands for a setting that all enforcement points share (client/enforce/common/config.c). */
 static const struct setting rows[] = {
 #define MEMBER(name) SETTING_MEMBER(struct agent_config, name)
 #define LOCAL(name)                                                                                                    \

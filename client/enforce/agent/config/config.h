@@ -44,11 +44,12 @@ static inline bool agent_config_has_programs(const struct agent_config *config)
 lapse_result agent_config_load(const char *file, struct agent_config *config, struct lapse_error *error) LAPSE_MUST_USE;
 void agent_config_free(struct agent_config *config); /* accepts a zeroed struct */
 
-/* Checks that the maps of `fresh` are safe behind the proxy of the running `config`, which a reload does not change.
- * Fails like agent_config_load. */
+/* Checks that the reloaded maps in `fresh` are safe with the proxy settings of the running `config`, because a reload
+ * does not change those settings. Fails like agent_config_load. */
 lapse_result agent_config_check_reload(const char *file, const struct agent_config *config,
                                        const struct agent_config *fresh, struct lapse_error *error) LAPSE_MUST_USE;
-/* Like settings_take_live. Leaves the maps unchanged. */
+/* Applies the settings of `fresh` that can change without a restart (see settings_take_live). Leaves the maps
+ * unchanged. */
 void agent_config_apply_live(struct agent_config *config, const struct agent_config *fresh, struct buf *changed,
                              struct buf *held);
 /* Appends an example file that lists all settings with their defaults. */

@@ -42,7 +42,8 @@ void agent_proxy_apply_profile(struct agent_proxy *proxy);
  * token itself is the proof. Returns INVALID_ARGUMENT with the setting that is needed. */
 lapse_result agent_proxy_check_map(const struct agent_proxy *proxy, const struct agent_map *map,
                                    struct lapse_error *error) LAPSE_MUST_USE;
-/* Fills the description of the original request from the trusted ones among `request->headers`. */
+/* Fills `request` with the description of the client's original request, from the trusted headers in
+ * `request->headers`. */
 void agent_proxy_read_request(const struct agent_proxy *proxy, struct agent_request *request);
 
 #endif

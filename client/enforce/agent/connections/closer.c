@@ -43,7 +43,7 @@ static bool keep_capabilities(uint64_t kept)
         sets[i].effective &= these;
         sets[i].inheritable &= these;
     }
-    /* Some environments forbid capset, so call it only if needed. */
+    /* Some environments forbid capset, so call it only if there are capabilities to drop. */
     return !has_others || syscall(SYS_capset, &header, sets) == 0;
 }
 
@@ -83,7 +83,7 @@ static bool confine_process(void)
     bool good = filter != NULL && keep_capabilities(1ULL << CAP_NET_ADMIN) && prctl(PR_SET_DUMPABLE, 0) == 0;
     for (size_t i = 0; i < ARRAY_LEN(calls) && good; i++)
         good = seccomp_rule_add(filter, SCMP_ACT_ALLOW, calls[i], 0) == 0;
-    return good && seccomp_load(filter) == 0; /* This also sets no_new_privs. */
+    return good && seccomp_load(filter) == 0; /* Loading the filter also sets no_new_privs. */
 }
 
 bool closer_has_port(const struct closer_ports *ports, uint16_t port)

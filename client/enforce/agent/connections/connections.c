@@ -22,7 +22,8 @@
 /* Interval between attempts to verify that a connection is closed. */
 #define RETRY_MS 500
 
-#define SEVERAL 0 /* Value of `asked` for a tie that covers several different requests. */
+/* Value of `asked` for a tie (the link between a connection and a grant) that covers several different requests. */
+#define SEVERAL 0
 #define LAST_USE "the request that consumed the grant's last use may still be in progress"
 #define NOT_KNOWN "the agent allowed a request without knowing its TCP connection, and so cannot close it"
 
@@ -36,17 +37,18 @@ struct tie {
     struct lapse_guard_session *session;
     char grant[27];
     uint64_t asked; /* Hash of the request, or SEVERAL. */
-    /* Protected by `ending_lock`. */
-    struct tie_queue *queue; /* `ending`, `retrying`, or NULL */
+    /* The remaining members are protected by `ending_lock`, unless noted otherwise. */
+    struct tie_queue *queue; /* The queue that holds the tie: `ending`, `retrying` or NULL. */
     bool is_used_up;
-    bool has_failed; /* under `lock`: an attempt to close its connection has failed */
+    bool has_failed; /* An attempt to close the tie's connection has failed. Protected by `lock`. */
     TAILQ_ENTRY(tie) in_ending;
 };
 
 struct connection {
-    struct connection *next; /* Next in its bucket. */
+    struct connection *next; /* The next connection in the same hash bucket. */
     TAILQ_ENTRY(connection) by_age;
-    struct agent_connection where; /* Family 0 means that the connection is unknown. Each grant has one such entry. */
+    /* Family 0 marks the placeholder for all requests of one grant whose TCP connection is unknown. */
+    struct agent_connection where;
     uint64_t cookie;
     int64_t looked_us;
     uint32_t n_ties;
@@ -63,16 +65,18 @@ struct target {
 struct connections {
     struct lapse_guard *guard;
     struct closer *closer;
-    pthread_mutex_t lock;  /* Protects the next four members and everything reachable from them. */
-    const char *directory; /* of the location; "" if there is none, or if it has been discarded */
+    pthread_mutex_t lock; /* Protects the next four members and everything reachable from them. */
+    /* The directory that was passed to point_location; "" if there is none, or if the location has been discarded. */
+    const char *directory;
     struct sockets sockets;
     struct connection *buckets[BUCKETS];
     TAILQ_HEAD(, connection) by_age; /* Known connections, least recently checked first. */
-    /* Acquired last, and never held during a call into the guard, whose callback acquires it too. */
+    /* This lock is acquired last. It is never held during a call into the guard, because the guard's callback acquires
+     * it too. */
     pthread_mutex_t ending_lock;
     pthread_cond_t wake;
     struct tie_queue ending, retrying;
-    int64_t retry_ms; /* when `retrying` is appended to `ending` */
+    int64_t retry_ms; /* The time at which the ties in `retrying` move to `ending` for another attempt. */
     bool stopping;
     pthread_t thread;
     /* Multipath TCP connections of a previous agent that are not gone yet. Only `thread` changes them. */
@@ -92,7 +96,8 @@ static void tie_enqueue(struct tie *tie, struct tie_queue *queue)
         TAILQ_INSERT_TAIL(queue, tie, in_ending);
 }
 
-/* Reports the tie as an exposure, and schedules another attempt. Only the thread that closes connections calls this. */
+/* Reports a tie whose connection could not be closed as an exposure, and schedules another attempt. Only the thread
+ * that closes connections calls this function. */
 static void tie_fail(struct tie *tie, const char *reason)
 {
     struct connections *connections = tie->owner;
@@ -194,13 +199,14 @@ static struct connection *get_connection(struct connections *connections, const 
     connection = mem_calloc(1, sizeof *connection);
     *connection = (struct connection){.where = *where, .cookie = cookie, .looked_us = clock_boot_us()};
     LIST_INIT(&connection->ties);
-    *find_slot(connections, where->family, cookie) = connection; /* Append to its bucket. */
+    *find_slot(connections, where->family, cookie) = connection; /* Append the connection to its hash bucket. */
     if (is_known(connection))
         TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
     return connection;
 }
 
-/* No scan can find such a request, so a successor must not share this agent's location. Returns NULL if that fails. */
+/* Returns the grant's placeholder for requests whose TCP connection is unknown, or NULL on failure. A later agent's
+ * scan cannot find these requests, so the function discards this agent's location (common/location.h). */
 static struct connection *get_unknown(struct connections *connections, const char *grant)
 {
     static const struct agent_connection unknown = {.family = 0};
@@ -249,7 +255,7 @@ static bool tie_begin(struct connections *connections, struct connection *connec
     struct lapse_error error;
     struct lapse_guard_session_options options = {
         .query = *query, .grant = only, .data = tie, .pinned = only != NULL, .unrecorded = true};
-    options.query.dry_run = true; /* The preceding check has already counted as the use. */
+    options.query.dry_run = true; /* The preceding check has already counted a use of the grant. */
     if (!lapse_is_ok(lapse_guard_session_begin(connections->guard, &options, decision, &tie->session, &error))) {
         decision->permit = false;
         decision->verdict = "BUSY";
@@ -270,8 +276,8 @@ static bool tie_covers(const struct tie *tie, const char *grant, uint64_t asked)
     return strcmp(tie->grant, grant) == 0 && (tie->asked == asked || tie->asked == SEVERAL);
 }
 
-/* Ties the request to its grant. If a different request under that grant may still be in progress, the tie is pinned to
- * the grant, because another grant might allow only one of the two requests. */
+/* Links the request's connection to its grant. If a different request under that grant may still be in progress on the
+ * connection, the link is pinned to the grant, because another grant might allow only one of the two requests. */
 static bool tie_up(struct connections *connections, struct connection *connection, uint64_t asked,
                    const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
 {
@@ -359,8 +365,9 @@ static bool wait_for_ending(struct connections *connections, bool *is_retry)
     return !stopping;
 }
 
-/* Returns true if the tie's connection must be closed. Otherwise it handles the tie: an unknown connection is abandoned,
- * and the last use of a grant may run until its connection is closed or carries the next request. */
+/* Returns true if the tie's connection must be closed. It returns false in two cases:
+ * - The connection is unknown. Its session is then abandoned.
+ * - The request was the grant's last use. It may run until its connection is closed or carries the next request. */
 static bool must_close(struct tie *tie)
 {
     struct connections *connections = tie->owner;
@@ -461,7 +468,7 @@ static lapse_result close_left_behind(struct connections *connections, const str
     int failed = sockets_each(&connections->sockets, on_left_behind, &left);
     if (failed != 0)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot list open connections: %s", strerror(failed));
-    /* A Multipath TCP connection can linger for a minute, which must not delay the start. */
+    /* A closed Multipath TCP connection can linger for a minute, so the agent starts without waiting for it. */
     connections->leftovers = left.targets;
     for (size_t i = 0; i < left.n && lapse_is_ok(result); i++) {
         const struct target target = left.targets[i];

@@ -31,7 +31,7 @@ struct question {
 /* Receives one socket of a listing, with the netlink attributes that follow its message. */
 typedef void visit_fn(void *arg, const struct inet_diag_msg *message, struct slice attributes);
 
-/* Buffer for one read. A listing takes several reads. */
+/* Buffer for one read from the kernel. A list of sockets can take several reads. */
 union answer {
     struct nlmsghdr header;
     char bytes[16384];
@@ -160,7 +160,7 @@ static bool process_part(struct nlmsghdr *header, uint32_t len, visit_fn *visit,
     struct inet_diag_msg message;
     for (; NLMSG_OK(header, len); header = NLMSG_NEXT(header, len)) {
         if (header->nlmsg_type == NLMSG_DONE || header->nlmsg_type == NLMSG_ERROR) {
-            int status; /* Both messages start with 0 or a negative errno. */
+            int status; /* NLMSG_DONE and NLMSG_ERROR both start with 0 or a negative errno. */
             memcpy(&status, NLMSG_DATA(header), sizeof status);
             *failed = -status;
             return true;
@@ -181,7 +181,8 @@ static int list_sockets(struct sockets *sockets, int protocol, const struct agen
     ssize_t len = 0;
     struct question question = build_request(sockets, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, filter, 0);
     question.about.idiag_states = states;
-    question.about.idiag_ext = 1 << (INET_DIAG_INFO - 1); /* This adds the attributes that contain tokens. */
+    /* Request the attributes that contain Multipath TCP tokens. */
+    question.about.idiag_ext = 1 << (INET_DIAG_INFO - 1);
     if (protocol == IPPROTO_MPTCP)
         select_multipath(&question);
     int failed =
@@ -229,7 +230,8 @@ int sockets_find_multipath(struct sockets *sockets, const struct socket_found *f
 {
     struct multipath_search search = {.addresses = &found->addresses};
     int failed = list_sockets(sockets, IPPROTO_MPTCP, &found->addresses, OPEN_STATES, match_addresses, &search);
-    if (failed != 0 && failed != ENOENT) /* See sockets_can_list_multipath for ENOENT. */
+    /* ENOENT means that the kernel cannot list Multipath TCP sockets. See sockets_can_list_multipath. */
+    if (failed != 0 && failed != ENOENT)
         return failed;
     if (search.n > 0 && (search.n > 1 || search.token == 0))
         return search.n > 1 ? EEXIST : EPROTO;
@@ -287,7 +289,8 @@ int sockets_destroy_subflows(struct sockets *sockets, const struct agent_connect
     for (uint32_t i = 0; i < subflows.n && (failed == 0 || failed == ENOENT); i++) {
         const struct agent_connection family = {.family = subflows.found[i].idiag_family};
         struct question question = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, &family, 0);
-        question.about.id = subflows.found[i].id; /* This includes the cookie, and a link-local address's interface. */
+        /* The ID includes the socket's cookie and, for a link-local address, the interface. */
+        question.about.id = subflows.found[i].id;
         failed = query_kernel(sockets, &question, &unused);
     }
     return failed == ENOENT ? 0 : failed;
@@ -352,5 +355,6 @@ int sockets_each(struct sockets *sockets,
         return failed;
     listing.is_multipath = true;
     failed = list_all_sockets(sockets, IPPROTO_MPTCP, states, report_connection, &listing);
-    return failed == ENOENT ? 0 : failed; /* See sockets_can_list_multipath for ENOENT. */
+    /* ENOENT means that the kernel cannot list Multipath TCP sockets. See sockets_can_list_multipath. */
+    return failed == ENOENT ? 0 : failed;
 }

@@ -26,7 +26,8 @@ enum socket_presence {
 };
 
 struct socket_found {
-    struct agent_connection addresses; /* As the socket stores them. A dual-stack socket maps IPv4 into IPv6. */
+    /* The addresses as the socket stores them. A dual-stack socket maps IPv4 into IPv6. */
+    struct agent_connection addresses;
     uint64_t cookie;
     uint32_t unconfirmed; /* Bytes that the peer has not acknowledged, including unsent bytes. */
 };

@@ -14,7 +14,7 @@ struct agent_decider {
     pthread_rwlock_t lock; /* Protects `maps`. */
     struct agent_maps maps;
     struct connections *connections; /* NULL if admitted requests are never terminated. */
-    struct programs *programs;       /* NULL if the agent has no programs. */
+    struct programs *programs;       /* NULL unless the callers are programs that close their own connections. */
     struct counters *counters;
 };
 
@@ -166,8 +166,8 @@ static void check_with_guard(struct agent_decider *decider, const struct agent_c
                              struct agent_response *answer)
 {
     struct lapse_guard_query query = agent_query_of(question);
-    /* If the cache is behind the required revision, the request is decided again later, and only that counts as a
-     * use. */
+    /* A request that requires a minimum revision may be decided again after the cache has caught up, so this first
+     * check must not count as a use of the grant. */
     query.dry_run = query.dry_run || question->revision > 0;
     bool permit = lapse_guard_check(decider->guard, &query, &answer->decision);
     bool behind = answer->decision.revision < question->revision;
@@ -218,7 +218,8 @@ static void deny_request(struct agent_decider *decider, const struct agent_check
     finalize_response(decider, question, answer, false, reason);
 }
 
-/* Spends a use only after the connection has been tied, because a use cannot be refunded. */
+/* Spends one use of a grant that counts uses. The connection is linked to the grant first, because a use cannot be
+ * refunded if that step fails. */
 static lapse_result spend_use(struct agent_decider *decider, const struct agent_check_request *question,
                               struct agent_response *answer, struct lapse_error *error)
 {

@@ -16,7 +16,7 @@
 
 struct agent_response {
     bool permit;
-    bool waits;            /* Not final yet. Call agent_decide_waiting. */
+    bool waits;            /* The decision is not final yet. Call agent_decide_waiting. */
     unsigned status;       /* HTTP: 200, 401, 403 */
     const char *challenge; /* Static value of WWW-Authenticate for status 401. */
     const char *reason;    /* the guard's verdict, or the agent's own: "NO_MAP", "NO_SUBJECT", "BUSY", ...; static */
@@ -41,7 +41,8 @@ void agent_decider_set_connections(struct agent_decider *decider, struct connect
 /* Restricts all later permits to connections of these programs. Borrows `programs`. Call it before the first
  * request. */
 void agent_decider_set_programs(struct agent_decider *decider, struct programs *programs);
-struct programs *agent_decider_programs(const struct agent_decider *decider); /* NULL if there are none. */
+/* Returns the value that agent_decider_set_programs has set, or NULL. */
+struct programs *agent_decider_programs(const struct agent_decider *decider);
 struct lapse_guard *agent_decider_guard(const struct agent_decider *decider);
 
 /* Maps and decides a request without blocking. Fills `question` for agent_decide_waiting. */
@@ -50,7 +51,8 @@ void agent_decide(struct agent_decider *decider, const struct agent_request *req
 /* Like agent_decide, for a program that supplies the query directly. */
 void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *question,
                         struct agent_response *answer);
-/* Completes a decision that must wait. Blocks for at most LIMIT_AGENT_WAIT_MS each for the revision and for the use. */
+/* Completes a decision that must wait for the cluster. Blocks for at most LIMIT_AGENT_WAIT_MS until the cache has the
+ * required revision, and for at most the same time to spend a use of the grant. */
 void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *question,
                           struct agent_response *answer);
 /* Denies a request because too many checks are already waiting. */

@@ -29,7 +29,7 @@ struct waiting {
     struct grpc_call *call; /* NULL if the call has been closed. */
     struct agent_check_request question;
     struct agent_response answer;
-    struct waiting *next; /* Next in the done list. */
+    struct waiting *next; /* The next entry in the list of completed decisions. */
 };
 
 struct ext_authz {
@@ -230,6 +230,7 @@ void ext_authz_free(struct ext_authz *ext_authz)
     if (ext_authz == NULL)
         return;
     CHECK(ext_authz->n_connections == 0);
-    on_done(&ext_authz->done); /* Collect the results that the workers left behind. */
+    /* Collect the decisions that the workers have completed but the loop has not processed. */
+    on_done(&ext_authz->done);
     uv_close((uv_handle_t *)&ext_authz->done, on_async_closed);
 }

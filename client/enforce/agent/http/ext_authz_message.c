@@ -150,7 +150,8 @@ enum { RPC_PERMISSION_DENIED = 7, RPC_UNAUTHENTICATED = 16 };
  * value. */
 #define OVERWRITE_IF_EXISTS_OR_ADD 2
 
-/* HeaderValueOption: header = 1 {key = 1, value = 2}, append_action = 3. Older Envoys overwrite by themselves. */
+/* HeaderValueOption: header = 1 {key = 1, value = 2}, append_action = 3. Older versions of Envoy overwrite an existing
+ * header by default. */
 static void put_header(struct wire_writer *writer, uint32_t field, const char *name, const char *value)
 {
     size_t option = wire_begin(writer, field);

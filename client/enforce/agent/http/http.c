@@ -27,7 +27,7 @@ struct agent_http {
     int quiesced; /* The listening socket that MHD_quiesce_daemon returned, or -1. */
 };
 
-/* A request that has a body or waits. */
+/* The state of a request that has a body or waits for the cluster. */
 struct exchange {
     struct worker_job job;
     struct agent_http *http;
@@ -40,7 +40,8 @@ struct exchange {
     bool waited;
 };
 
-static char seen; /* the state of a request that needs no exchange */
+/* The address of this variable marks a request whose headers have arrived and that needs no struct exchange. */
+static char seen;
 
 /* --- Callers ------------------------------------------------------------------------------------------------------ */
 

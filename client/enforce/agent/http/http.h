@@ -17,7 +17,7 @@
 struct agent_http;
 
 struct agent_http_options {
-    const char *address;               /* see listen.h */
+    const char *address;               /* The listen address, in the format of listen.h. */
     const struct agent_config *config; /* Header names, allowed hosts and allowed callers. */
     struct agent_decider *decider;
     struct worker_pool *pool;

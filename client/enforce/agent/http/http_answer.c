@@ -225,7 +225,7 @@ static lapse_result parse_member(const char *key, const json_t *value, struct ag
     if (strcmp(key, "revision") == 0)
         return parse_revision(value, question, error);
     if (strcmp(key, "program") == 0)
-        return lapse_ok(); /* already parsed */
+        return lapse_ok(); /* The caller has already parsed this member. */
     if (strcmp(key, "connection") == 0)
         return parse_connection(value, question, error);
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,

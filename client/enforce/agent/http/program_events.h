@@ -19,8 +19,8 @@
 
 #define PROGRAM_EVENTS_PATH "/v1/connections"
 
-/* Serves the event stream. If `programs` is NULL, responds that this agent has none. Each write to the stream counts as
- * activity of `visitor`. */
+/* Serves the event stream. If `programs` is NULL, responds that this agent does not track programs' connections. Each
+ * write to the stream counts as activity of the client `visitor`. */
 enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct programs *programs,
                                      struct visitors *visitors, struct visitor *visitor);
 enum MHD_Result program_events_ended(struct MHD_Connection *connection, struct programs *programs, struct slice body);

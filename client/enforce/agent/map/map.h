@@ -27,13 +27,13 @@
 #define AGENT_PROGRAM_ID_SIZE 33 /* 32 hexadecimal digits */
 
 struct agent_action {
-    char method[LIMIT_ACTION + 1]; /* lower case; "*": any other */
+    char method[LIMIT_ACTION + 1]; /* The HTTP method in lower case, or "*" for all other methods. */
     char action[LIMIT_ACTION + 1];
 };
 
 struct agent_map {
     char name[AGENT_MAP_NAME_SIZE];
-    uint32_t line; /* First line of its section, for error messages. */
+    uint32_t line; /* The first line of the map's section in the file, for error messages. */
     /* An empty criterion matches every request. */
     char path[LIMIT_AGENT_TEMPLATE + 1]; /* A path, which may end in an asterisk, without the leading slash. */
     char host[LIMIT_RESOURCE + 1];       /* lower case; may begin with "*." */
@@ -43,7 +43,7 @@ struct agent_map {
     struct agent_template subject, resource, action, token;
     struct agent_action actions[LIMIT_AGENT_ACTIONS]; /* Actions by method. Used if `action` is not set. */
     uint32_t n_actions;
-    bool is_public; /* If set, no template is expanded. */
+    bool is_public; /* Matching requests need no grant, and no template is expanded. */
 };
 
 struct agent_maps {
@@ -69,16 +69,18 @@ struct agent_check_request {
     uint8_t certificate_sha256[32];
     bool has_certificate;
     uint8_t key_sha256[32]; /* Hash of the certificate's public key, which a thumbprint does not reveal. */
-    uint64_t login_signer;  /* As in lapse_guard_query. */
+    uint64_t login_signer;  /* Identifies the signer of a login certificate. See lapse_guard_query. */
     bool has_key;
     char address[46];
     uint8_t token_sha256[32]; /* With a token, `subject` may be empty, because the token's grant names the subject. */
     bool has_token;
-    bool takes_token;                   /* The map accepts a bearer token. */
-    bool is_repeated;                   /* An earlier check admitted the same login and counted the use. */
-    uint64_t revision;                  /* Minimum revision of the cache that decides, or 0 for any. */
+    bool takes_token; /* The map accepts a bearer token. */
+    bool is_repeated; /* An earlier check has admitted the same login, and has already counted a use of the grant. */
+    /* The guard's cache must have reached this revision before the decision; 0 accepts any revision. */
+    uint64_t revision;
     struct agent_connection connection; /* The connection that will carry the permitted request. */
-    /* Alternatively, for a program that closes its own connections: its ID and its name for this connection, or "". */
+    /* A program that closes its own connections sends its ID and its name for the connection instead of `connection`.
+     * Both are "" otherwise. */
     char program[AGENT_PROGRAM_ID_SIZE];
     char program_connection[LIMIT_PROGRAM_CONNECTION_NAME + 1];
 };

@@ -16,10 +16,10 @@ struct agent_request {
     const char *fault; /* Static reason why the description is invalid, or NULL. */
     struct slice method;
     struct slice target; /* as in the request line: "/reports/a%20b?x=1" */
-    struct slice host;   /* may have a port */
+    struct slice host;   /* The requested host, which may include a port. */
     struct slice address;
     struct slice principal;   /* The peer's URI SAN, if the proxy supplies it. */
-    struct slice certificate; /* the client's, PEM, percent-encoded (nginx, Envoy) */
+    struct slice certificate; /* The client's certificate as percent-encoded PEM (nginx, Envoy). */
     struct agent_reported_connection connection;
     struct agent_header headers[LIMIT_AGENT_HEADERS];
     size_t n_headers;

@@ -6,11 +6,12 @@
 /* Ambiguous characters in a decoded path. They start parameters, are a slash on Windows, or terminate a path. */
 #define AMBIGUOUS_CHARACTERS ";\\#?"
 
-/* Characters that some systems convert to others, through Windows' "best fit" or Unicode's compatibility forms. */
+/* Characters that some systems convert to different characters, through Windows' "best fit" or Unicode's compatibility
+ * forms. */
 static const struct lookalike {
     const char *text, *read_as;
 } lookalikes[] = {
-    {" ", ""},                                          /* Windows drops it at the end of a name */
+    {" ", ""},                                          /* Windows drops a space at the end of a name. */
     {"\u2024", "."},                                    /* one dot leader */
     {"\u2025", ".."}, {"\uFE52", "."},                  /* small full stop */
     {"\uFF0E", "."},                                    /* fullwidth full stop */
@@ -79,8 +80,8 @@ static const struct lookalike *lookalike_at(struct slice rest)
     return NULL;
 }
 
-/* Returns true if lookalikes form a dot segment. "a b" is allowed, but ".. " and ".." before a fullwidth slash are
- * not. */
+/* Returns true if the path has a dot segment after lookalike characters are converted. "a b" is allowed, but ".. " and
+ * ".." before a fullwidth slash are not. */
 static bool has_hidden_step(struct slice path)
 {
     char read[LIMIT_AGENT_PATH + 1];
@@ -209,8 +210,9 @@ static int fold_character(int c)
     return c >= 'A' && c <= 'Z' ? c | 0x20 : c == '.' || c == ' ' || c == '[' ? '_' : c;
 }
 
-/* Returns true if some applications would treat a parameter as `name`, and perhaps let it override that one. PHP reads
- * " team", "team[]" and "team%00x" as "team", and "a.b" as "a_b". Other applications ignore case. */
+/* Returns true if some applications would treat the parameter `encoded` as the parameter `name`, so that it could
+ * override the checked value. PHP reads " team", "team[]" and "team%00x" as "team", and "a.b" as "a_b". Other
+ * applications ignore case. */
 static bool name_resembles(struct slice encoded, struct slice name)
 {
     int c = next_character(&encoded);

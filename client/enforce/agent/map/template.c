@@ -9,7 +9,7 @@
 #define SEGMENTS_MAX 32
 
 static const struct {
-    const char *name; /* Ends in a colon if a name or number follows. */
+    const char *name; /* The variable's name. It ends in a colon if an argument follows, as in "header:". */
     enum agent_variable variable;
 } variables[] = {
     {"method", AGENT_METHOD},

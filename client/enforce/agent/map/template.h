@@ -19,7 +19,7 @@
 #include "client/enforce/agent/map/target.h"
 
 enum agent_variable {
-    AGENT_TEXT, /* not a variable */
+    AGENT_TEXT, /* Literal text. */
     AGENT_METHOD,
     AGENT_HOST,
     AGENT_PATH,
@@ -58,9 +58,9 @@ struct request_attributes {
     char host[LIMIT_RESOURCE + 1];
     char address[46];
     char certificate_sha256[65];
-    char spiffe_id[LIMIT_PRINCIPAL + 1]; /* of the certificate */
+    char spiffe_id[LIMIT_PRINCIPAL + 1]; /* The SPIFFE ID in the client's certificate. */
     uint8_t certificate_hash[32], key_hash[32];
-    uint64_t login_signer; /* As in lapse_guard_query. */
+    uint64_t login_signer; /* Identifies the signer of a login certificate. See lapse_guard_query. */
     struct agent_connection connection;
 };
 

@@ -36,7 +36,7 @@ lapse_result program_files_load(const char *directory, void (*each)(void *arg, c
         FILE *file = fopen(path, "re");
         bool known = file != NULL && fscanf(file, "%39s", there) == 1;
         if (file != NULL)
-            (void)fclose(file); /* it was only read */
+            (void)fclose(file); /* The file was only read, so an error loses no data. */
         if (!known || strcmp(there, boot) == 0)
             each(arg, entry->d_name);
         else

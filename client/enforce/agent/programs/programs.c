@@ -18,22 +18,26 @@
 #define BUCKETS 4096u
 /* Delay before a disconnected program is logged. A restarted program has reconnected by then. */
 #define DISCONNECTED_US 5000000
-/* Delay before an unconfirmed termination is logged. It exceeds the guard's timeout, so the revocation has reported
- * FAILED. */
+/* Time from a request to close a connection until a missing confirmation is logged. It exceeds the guard's timeout, so
+ * the revocation has reported FAILED by then. */
 #define OVERDUE_US 3000000
 
 struct program;
 
 struct connection {
-    LIST_ENTRY(connection) in_program; /* After its removal, links it into a list of connections to release. */
+    /* Links the connection into its program's list or, after its removal, into a list of connections to release. */
+    LIST_ENTRY(connection) in_program;
     LIST_ENTRY(connection) in_bucket;
     struct programs *owner;
     struct program *program;
     char description[LIMIT_POLICY + LIMIT_PROGRAM_CONNECTION_NAME + 3]; /* "PROGRAM: NAME" */
     const char *name;                                                   /* Points to NAME in `description`. */
-    struct lapse_guard_session *session;                                /* NULL while its check is in progress. */
-    bool over;   /* Removed from its program's lists. If its check is in progress, the checking thread frees it. */
-    char *event; /* The event that requests its termination, or NULL while it may stay open. */
+    struct lapse_guard_session *session; /* NULL while the connection's access check is in progress. */
+    /* The connection has been removed from its program's lists. If its access check is in progress, the checking thread
+     * frees it. */
+    bool over;
+    /* The event that requests the program to close the connection, or NULL while the connection may stay open. */
+    char *event;
     int64_t ending_us; /* When `event` was set. */
     TAILQ_ENTRY(connection) in_ending;
 };
@@ -44,12 +48,12 @@ struct program {
     char name[LIMIT_POLICY + 1];
     char id[AGENT_PROGRAM_ID_SIZE]; /* "" if the program is known only from a previous agent. */
     struct program_stream *stream;  /* NULL if the program is disconnected. */
-    int64_t disconnected_us;        /* When it disconnected. */
+    int64_t disconnected_us;        /* The time at which the program disconnected. */
     bool needs_greeting, pings;     /* The stream has to send the ID, or a keepalive. */
     bool has_warned;
     uint32_t n;
     struct connection_list connections;
-    TAILQ_HEAD(, connection) ending; /* oldest first */
+    TAILQ_HEAD(, connection) ending; /* The connections that the program must close, oldest first. */
     struct connection *next_unsent;  /* First entry of `ending` that this stream has not sent, or NULL. */
 };
 
@@ -196,7 +200,8 @@ static lapse_result register_program(struct programs *programs, const char *name
     return result;
 }
 
-/* Starts a new run of a program, which is responsible for closing the connections of its previous run. */
+/* Starts a new run of a program, with a new ID. By starting a run, the program asserts that the connections of its
+ * previous run are closed. */
 static lapse_result begin_run(struct programs *programs, const char *name, struct program **program,
                               struct connection_list *over, struct lapse_error *error)
 {
@@ -235,7 +240,7 @@ static lapse_result attach_stream(struct programs *programs, const char *name, c
             "unknown ID for program %.64s; close all of its connections, then open a stream without Last-Event-ID",
             name);
     if (lapse_is_ok(result)) {
-        /* Replace any previous stream. The program has detected that it broke, although the agent has not. */
+        /* Replace any previous stream. The program has detected that the stream broke, although the agent has not. */
         struct program_stream *before = program->stream;
         stream->rests = false;
         program->stream = stream;
@@ -457,7 +462,8 @@ static char *event_of(const struct connection *connection, const struct lapse_gu
     json_t *json = json_pack("{s:s,s:s,s:s,s:s}", "connection", connection->name, "reason", ending->reason, "detail",
                              ending->detail, "grant", ending->grant);
     char *object = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
-    CHECK(object != NULL); /* Names were validated, and details come from the cluster. */
+    /* The object is always valid JSON, because names were validated and details come from the cluster. */
+    CHECK(object != NULL);
     buf_init(&text, strlen(object) + 16);
     CHECK(lapse_is_ok(buf_printf(&text, "data: %s\n\n", object)));
     char *event = mem_strdup((const char *)text.data);

@@ -28,8 +28,8 @@ struct programs;
 /* The transport for one program's events. `rest` and `wake` run under a lock, so they must only signal the
  * transport. */
 struct program_stream {
-    void (*rest)(void *arg); /* No events are pending. */
-    void (*wake)(void *arg); /* Events are pending again. Called only after `rest`. */
+    void (*rest)(void *arg); /* Called when no events are pending. */
+    void (*wake)(void *arg); /* Called when events are pending again, and only after `rest`. */
     void *arg;
     bool rests; /* Private to programs.c. */
 };
@@ -75,7 +75,7 @@ lapse_result programs_ended(struct programs *programs, const char *id, const cha
 void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
 struct programs_status {
-    uint32_t connected, silent; /* Numbers of programs. */
+    uint32_t connected, silent; /* The numbers of connected and of disconnected programs. */
     uint32_t unconfirmed;       /* Connections whose termination has been requested but not confirmed. */
 };
 void programs_get_status(struct programs *programs, struct programs_status *status); /* accepts NULL */

@@ -30,7 +30,7 @@ struct local_client {
     struct ucred peer;
     int64_t heard_us;
     struct local_wait *wait;
-    bool gone; /* Closed. It is freed after the current batch of events. */
+    bool gone; /* The client's socket is closed. The struct is freed after the current batch of events. */
 };
 
 /* A decision that runs on the pool. */
@@ -132,7 +132,8 @@ static void begin_session(struct local_client *client, const struct local_reques
         refuse_session(client, request, answer, &error);
         return;
     }
-    /* The account check counted a use of its own grant, which may since have become inactive or been superseded. */
+    /* The check in PAM's account phase counted a use of the grant that it found. If the session runs under another
+     * grant, record a use of that grant too. */
     if (request->question.is_repeated && strcmp(answer->decision.grant, request->grant) != 0)
         lapse_guard_record_use(client->local->sessions.guard, answer->decision.grant);
     answer->permit = answer->decision.permit = true;
@@ -222,8 +223,8 @@ static void serve_request(struct local_client *client, struct slice datagram)
         struct agent_response answer;
         request.question.is_repeated = request.op == LOCAL_SESSION_BEGIN && request.grant[0] != '\0';
         agent_decide_check(client->local->options.decider, &request.question, &answer);
-        /* The account check has already counted the use of this grant. Beginning the session verifies that the grant is
-         * still valid. */
+        /* The check in PAM's account phase has already counted a use of this grant. Beginning the session verifies that
+         * the grant is still valid. */
         if (answer.waits && request.op == LOCAL_SESSION_BEGIN && request.question.revision == 0 &&
             request.grant[0] != '\0' && strcmp(answer.decision.verdict, "USE_REQUIRED") == 0 &&
             strcmp(answer.decision.grant, request.grant) == 0)
@@ -254,7 +255,8 @@ static void on_client(struct local_client *client)
 
 /* ---- Connections */
 
-/* Rejects an unauthorized user or an excess client with an error message. Returns true if the client is accepted. */
+/* Returns true if the client is accepted. Sends an error message and returns false if its user is not allowed or there
+ * are too many clients. */
 static bool admit_client(struct local_client *client)
 {
     struct agent_local *local = client->local;
@@ -291,7 +293,8 @@ static void on_listener(struct agent_local *local)
 
 /* ---- The loop */
 
-/* An event without a pointer means that a session's client has exited. The next step handles that. */
+/* An event without a pointer means that the process that opened a session has exited. local_sessions_step handles the
+ * exit. */
 static void on_event(struct agent_local *local, const struct epoll_event *event)
 {
     if (event->data.ptr == &local->listener) {

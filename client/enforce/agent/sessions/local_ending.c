@@ -15,14 +15,17 @@
 #include "base/log.h"
 #include "client/enforce/agent/sessions/local_sessions.h"
 
-#define KILL_ROUNDS 50     /* Maximum rounds of stopping processes and searching for more, before killing them. */
-#define GROUPS_MAX 64      /* Maximum number of process groups killed in one step. */
-#define STOP_US 200        /* Time within which a process usually stops after SIGSTOP. */
-#define STOP_US_MAX 500000 /* Time limit for all rounds, because other clients wait meanwhile. */
-#define TARGETS_MAX 1024   /* Maximum targets of one session at a time. Others follow when these are gone. */
+#define KILL_ROUNDS 50 /* Maximum rounds of stopping processes and searching for more, before killing them. */
+#define GROUPS_MAX 64  /* Maximum number of process groups killed in one step. */
+#define STOP_US 200    /* Time within which a process usually stops after SIGSTOP. */
+/* Time limit for all rounds of stopping processes, because the agent serves no other client meanwhile. */
+#define STOP_US_MAX 500000
+/* Maximum number of a session's processes that are terminated at a time. The remaining processes follow when these have
+ * exited. */
+#define TARGETS_MAX 1024
 
-/* Returns the grace period for a terminal's carrier to exit after its shell, and for the client to exit after all other
- * processes. It is a fifth of the processes' grace period. */
+/* Returns a fifth of the time that processes have between SIGTERM and SIGKILL. It is the time that a process which
+ * relays a terminal has to exit after its shell, and that the client has to exit after all other processes. */
 static int64_t exit_grace_us(const struct local_session *session)
 {
     return session->owner->term_us / 5;
@@ -69,7 +72,8 @@ static void add_target(struct local_session *session, const struct process *proc
     }
     ARRAY_GROW(session->targets, session->n_targets, session->targets_capacity);
     session->targets[session->n_targets++] = (struct local_target){.process = handle, .carries = process->carries};
-    /* A nested session terminates together with this one, which alone can find its processes. */
+    /* A nested session is terminated together with the outer session, because only the outer session can find its
+     * processes. */
     struct local_session *inner;
     TAILQ_FOREACH (inner, &session->owner->all, entry)
         if (inner != session && inner->client.pid == process->pid && inner->client.start == process->start)
@@ -89,8 +93,8 @@ static void mark_root(struct process_table *table, const struct process_handle *
         process->counted = true;
 }
 
-/* Marks the processes in the cgroup, the client, and the earlier targets, which may have lost their parents. Also marks
- * all their descendants, because root may have moved some to another cgroup. */
+/* Marks the processes in the cgroup, the client, and the processes that earlier scans found, which may have lost their
+ * parents. Also marks all their descendants, because root may have moved some to another cgroup. */
 void local_session_mark(const struct local_session *session, struct process_table *table)
 {
     process_table_unmark(table);
@@ -102,7 +106,8 @@ void local_session_mark(const struct local_session *session, struct process_tabl
     process_table_mark(table);
 }
 
-/* Never targets this process, because the agent may have been started inside a session. */
+/* Finds the session's processes that must be terminated. Excludes the agent itself, which may have been started inside
+ * a session. */
 static void find_targets(struct local_session *session, struct process_table *table)
 {
     local_session_mark(session, table);
@@ -173,8 +178,9 @@ static bool is_all_inside(const struct process_table *table, pid_t group, pid_t 
     return true;
 }
 
-/* Advances the reaper's state after the table has been read. If the reaper is still alive, it was alive during the
- * read, so no process was missed. If it exited before it was released, init may have inherited a process. */
+/* Advances the state of the session's subreaper (its client) after the process table has been read. If the subreaper is
+ * still alive, it was alive during the read, so no process was missed. If it exited before the agent resumed it, init
+ * may have inherited a process. */
 static void step_reaper(struct local_session *session, int64_t now_us)
 {
     const struct process_table *table = &session->owner->table;
@@ -280,8 +286,8 @@ static void finish_session(struct local_session *session, int64_t now_us)
 }
 
 /* Finds a process that the user's service manager has started since the login, outside the login's cgroup. systemd
- * terminates such processes some time after the user's last login closes, and not while another login exists. They may
- * be meant to keep running, so they are reported and not killed. */
+ * terminates these processes some time after the user's last login closes, and not while another login exists. They may
+ * be meant to keep running, so the agent reports them and does not kill them. */
 static bool find_service(struct local_session *session)
 {
     struct process_table *table = &session->owner->table;
@@ -294,7 +300,8 @@ static bool find_service(struct local_session *session)
     return session->service.pid != 0;
 }
 
-/* A positive result may come from an older table. A negative result is final, so it requires a fresh table. */
+/* A cached process table suffices to find a running service. The result that there is none is final, so it requires a
+ * fresh table. */
 bool local_session_has_services(struct local_session *session)
 {
     struct lapse_error error;
@@ -420,7 +427,7 @@ static bool any_to_kill(const struct local_sessions *sessions, int64_t now_us)
     return false;
 }
 
-/* Searches for more targets. Returns true if it found any. */
+/* Searches the sessions for further processes to terminate. Returns true if it found any. */
 static bool find_more(struct local_sessions *sessions, int64_t now_us)
 {
     struct local_session *session;

@@ -111,7 +111,7 @@ static json_t *pack_decision(const struct agent_response *answer)
     json_t *object = http_answer_members(answer);
     if (object != NULL)
         return object;
-    /* The detail was truncated inside a character. */
+    /* The object could not be built, because the detail was truncated inside a UTF-8 character. Omit the detail. */
     return json_pack("{s:b,s:s}", "permit", 0, "reason", answer->reason);
 }
 

@@ -23,7 +23,7 @@ enum local_op { LOCAL_CHECK, LOCAL_SESSION_BEGIN, LOCAL_SESSION_END };
 struct local_request {
     enum local_op op;
     struct agent_check_request question;
-    char grant[LOCAL_GRANT_SIZE];                    /* "": none */
+    char grant[LOCAL_GRANT_SIZE];                    /* The grant whose use the preceding check has counted, or "". */
     char description[LIMIT_SESSION_DESCRIPTION + 1]; /* one line of UTF-8 */
     bool end_processes;
     char session[LOCAL_SESSION_ID_SIZE];

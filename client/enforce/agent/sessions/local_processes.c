@@ -112,7 +112,8 @@ bool process_table_is_partial(void)
     if (mounts == NULL)
         return true;
     while (getline(&line, &size, mounts) > 0)
-        if (strstr(line, " /proc ") != NULL) /* The last mount covers the earlier ones. */
+        /* If /proc is mounted several times, the last mount hides the earlier mounts. */
+        if (strstr(line, " /proc ") != NULL)
             hidden = mount_hides_processes(line);
     free(line);
     (void)fclose(mounts);

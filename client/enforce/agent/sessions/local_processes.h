@@ -12,13 +12,14 @@
 
 struct process {
     pid_t pid, parent, group;
-    uint64_t start;    /* In clock ticks since boot. */
+    uint64_t start;    /* The process's start time, in clock ticks since boot. */
     uint32_t terminal; /* Device number of the controlling terminal, or 0. */
     char name[16];
     bool zombie;  /* Dead, but not reaped yet. */
     bool stopped; /* Stopped by SIGSTOP or a debugger, so it runs no code. */
-    bool counted; /* Marked; see process_table_mark. */
-    bool carries; /* Set by process_table_mark: it has no terminal, but relays the terminal of a child. */
+    bool counted; /* The process is marked. See process_table_mark. */
+    /* The process has no terminal, but relays the terminal of a child. process_table_mark sets this member. */
+    bool carries;
 };
 
 /* An approximate snapshot of all processes. A process that started or exited during the read may be missing or

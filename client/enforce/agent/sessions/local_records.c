@@ -99,7 +99,8 @@ static bool unpack_record(const json_t *object, struct local_record *record)
            slice_to_cstr(slice_str(description), record->description, sizeof record->description);
 }
 
-/* Returns false if the file is not a record of this boot. Sets `result` if that is unknown. */
+/* Returns false if the file is not a session record from the current boot. Sets `result` to an error if the file cannot
+ * be examined. */
 static bool read_record(const char *directory, const char *name, struct local_record *record, lapse_result *result,
                         struct lapse_error *error)
 {

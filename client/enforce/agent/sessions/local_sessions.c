@@ -24,7 +24,7 @@
 #define TERM_US_MAX 1000000
 #define FAILED_US_MAX 1700000
 #define PLACED_US 1000000      /* Time after a session's start by which its PAM modules have run. */
-#define FAST_STEPS_US 10000000 /* a termination that takes longer is retried every LEFT_STEP_MS */
+#define FAST_STEPS_US 10000000 /* A termination that takes longer than this time is retried only every LEFT_STEP_MS. */
 #define DESCRIPTORS_MAX 65536u
 #define ENDING_STEP_MS 10
 #define ADOPTED_STEP_MS 200
@@ -187,7 +187,8 @@ static void copy_request(struct local_record *record, const struct local_request
                          const struct lapse_guard_decision *decision)
 {
     record->question = request->question;
-    if (request->question.has_token) /* The token's grant has identified the subject, and the token is not stored. */
+    /* The token's grant has identified the subject, so the token itself is not stored. */
+    if (request->question.has_token)
         memcpy(record->question.subject, decision->subject, sizeof record->question.subject);
     record->question.has_token = false;
     memcpy(record->grant, decision->grant, sizeof record->grant);
@@ -366,8 +367,8 @@ static void begin_ending(struct local_session *session, int64_t now_us)
 
 /* ---- Adopting */
 
-/* Hands the session to the guard, which terminates it if its grant is no longer active. This fails while the guard is
- * not deciding or has too many sessions, and the next step retries. */
+/* Registers a previous agent's session with the guard, which terminates the session if its grant is no longer active.
+ * The registration fails while the guard is not deciding or has too many sessions, and the next step retries it. */
 static void step_adopted(struct local_session *session)
 {
     struct lapse_error error;
@@ -407,7 +408,8 @@ void local_sessions_scan(struct local_sessions *sessions)
     wake(sessions);
 }
 
-/* Adopts the sessions in the directory that this agent does not have. After a failure, the next step retries. */
+/* Adopts the sessions that are recorded in the directory but unknown to this agent. After a failure, the next step
+ * retries. */
 static void start_scan(struct local_sessions *sessions)
 {
     struct lapse_error error;
@@ -457,7 +459,8 @@ void local_sessions_free(struct local_sessions *sessions)
     process_table_free(&sessions->table);
 }
 
-/* The file of an abandoned session stays until the cluster has committed the exposure. Otherwise a crash would lose both. */
+/* Returns true while the cluster has not committed the exposure of an abandoned session. The session's file must stay
+ * until then, or a crash would lose both the file and the exposure. */
 static bool awaits_commit(const struct local_session *session)
 {
     struct lapse_guard_status status;
@@ -598,7 +601,7 @@ int local_sessions_step(struct local_sessions *sessions, int64_t now_us)
         sessions->is_scanning = false;
         lapse_guard_scan_complete(sessions->guard);
     }
-    /* One more step frees the sessions whose termination has just been verified. */
+    /* Schedule one more step, which frees the sessions whose termination has just been verified. */
     if (ending && (!any_in(sessions, LOCAL_ENDING) || any_ending_since(sessions, now_us - FAST_STEPS_US)))
         return ENDING_STEP_MS;
     if (atomic_load(&sessions->is_scan_requested) || any_in(sessions, LOCAL_ADOPTED) || any_expected(sessions))

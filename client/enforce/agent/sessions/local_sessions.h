@@ -48,14 +48,15 @@ enum local_reaper { REAPER_RUNS, REAPER_STOPPED, REAPER_RELEASED };
 struct local_target {
     struct process_handle process;
     bool is_signalled; /* SIGTERM has been sent. */
-    /* It relays a shell's terminal (sshd), and is signalled after the shell so that the last line arrives. */
+    /* The process relays a shell's terminal (sshd). It is signalled after the shell, so that the last line of output
+     * reaches the user. */
     bool carries;
 };
 
 /* The content of a session's file. */
 struct local_record {
     char id[LOCAL_SESSION_ID_SIZE];
-    struct agent_check_request question; /* The request that admitted it, without a token. */
+    struct agent_check_request question; /* The request that admitted the session, without a token. */
     char grant[LOCAL_GRANT_SIZE];
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     bool end_processes;
@@ -83,19 +84,20 @@ struct local_session {
     enum local_phase phase;
     bool closed;          /* The client has reported the session as closed. */
     bool client_left;     /* The client exited before the process table was read. */
-    bool placed;          /* Later PAM modules have run, so the client stays in its cgroup. */
+    bool placed;          /* The PAM modules after pam_lapse have run, so the client will not move to another cgroup. */
     bool unseen;          /* A process that can no longer be found may be alive. */
     bool failed;          /* the session was reported as an exposure */
-    bool abandoned;       /* its termination can never be verified */
-    int64_t begun_us;     /* When it began or was adopted. */
-    int64_t ending_us;    /* When it became ENDING. */
+    bool abandoned;       /* The session's termination can never be verified. */
+    int64_t begun_us;     /* The time at which the session began or was adopted. */
+    int64_t ending_us;    /* The time at which the session became ENDING. */
     const char *obstacle; /* Why a process could not be signalled, or NULL. */
     struct local_target *targets;
     uint32_t n_targets, targets_capacity;
-    bool has_more;          /* Some of its processes are not targets yet. */
+    bool has_more;          /* The session has more processes than are currently being terminated. */
     struct process service; /* A process that the user's service manager has started since the login; pid 0 if none. */
-    /* For a client that adopts orphans. `within` is the client of a terminating session that contains this one. `dead`
-     * and `quiet` are the results of the last scan. */
+    /* These members apply if the client adopts orphans. `within` is the client of a terminating session that contains
+     * this session. `dead` is a hash of the zombies in the last scan, and `quiet` means that the scan found no live
+     * process. */
     pid_t within;
     enum local_reaper reaper;
     int64_t released_us;
@@ -106,17 +108,18 @@ struct local_session {
 struct local_sessions {
     struct lapse_guard *guard;
     const char *directory;
-    int epoll;                  /* Gets an event without a pointer when a client exits. */
-    int wake;                   /* An eventfd that signals news from the guard, such as a termination. */
-    int64_t term_us, failed_us; /* Delays until processes are killed and until a failure is reported. */
-    int target_fd_max;          /* Descriptors of targets must be below this number. */
+    int epoll; /* The loop's epoll descriptor. It receives an event without a pointer when a session's client exits. */
+    int wake;  /* An eventfd with which the guard's thread wakes the loop, for example to terminate a session. */
+    /* Times from the start of a termination until processes are killed, and until a failure is reported. */
+    int64_t term_us, failed_us;
+    int target_fd_max; /* The pidfds of processes that are being terminated must be below this number. */
     TAILQ_HEAD(, local_session) all;
     uint32_t n;
-    _Atomic(bool) is_scan_requested; /* set by the guard's thread */
+    _Atomic(bool) is_scan_requested; /* The guard has requested a scan. The guard's thread sets this member. */
     bool is_scanning;
     bool has_skipped_record; /* the last read of the directory found more sessions than the limit allows */
     struct process_table table;
-    bool table_is_new;     /* The table was read in this step. */
+    bool table_is_new;     /* The process table was read in the current step. */
     bool table_is_partial; /* /proc hides processes from this one */
 };
 
@@ -134,8 +137,9 @@ void local_sessions_free(struct local_sessions *sessions);
 lapse_result local_session_begin(struct local_sessions *sessions, const struct local_request *request,
                                  const struct lapse_guard_decision *decision, pid_t client, struct local_begun *begun,
                                  struct lapse_error *error) LAPSE_MUST_USE;
-/* Records that a check has admitted the process `client`. Use it if the point registers as terminating sessions. On
- * RESOURCE_EXHAUSTED the caller must deny access, because the process could not be tracked. */
+/* Records that a check has admitted the process `client`, which is now expected to open a session. Call it if the
+ * enforcement point has registered as terminating sessions. On RESOURCE_EXHAUSTED the caller must deny access, because
+ * the process could not be tracked. */
 lapse_result local_session_expect(struct local_sessions *sessions, const struct local_request *request,
                                   const struct lapse_guard_decision *decision, pid_t client,
                                   struct lapse_error *error) LAPSE_MUST_USE;
@@ -155,8 +159,8 @@ int local_sessions_step(struct local_sessions *sessions, int64_t now_us);
 void local_sessions_step_ending(struct local_sessions *sessions, int64_t now_us);
 /* Reports a session that must not be terminated as an exposure, until its processes exit. */
 void local_session_leave(struct local_session *session, const char *failure);
-/* Like local_session_leave, for processes that remained after the session was closed. If none can be seen yet, a later
- * step retries. */
+/* Like local_session_leave, for processes that remained after the session was closed. If none of these processes is
+ * visible yet, a later step retries. */
 void local_session_leave_running(struct local_session *session);
 /* Returns true if the login user's service manager runs a process that it started after the login. */
 bool local_session_has_services(struct local_session *session);

@@ -20,9 +20,9 @@ struct stack {
     const char *const *directories;
     const char *type;
     int n;               /* Number of modules. */
-    int jumped;          /* Number of following modules that may be skipped. */
+    int jumped;          /* Number of following modules that a jump such as [success=2] may skip. */
     bool admits;         /* An earlier module may already have admitted a user. */
-    bool requires_lapse; /* All other users must pass pam_lapse. */
+    bool requires_lapse; /* Users that no earlier module has admitted must pass pam_lapse. */
     bool is_closed;      /* Only root can pass. */
 };
 

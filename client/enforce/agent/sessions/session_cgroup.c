@@ -132,7 +132,8 @@ bool session_cgroup_is_empty(const struct session_cgroup *cgroup)
     bool empty = false;
     FILE *file = open_file(cgroup->path, "cgroup.events", "re");
     if (file == NULL)
-        return access(cgroup->path, F_OK) != 0; /* Only an empty cgroup can have been removed. */
+        /* A cgroup that no longer exists was empty, because only an empty cgroup can be removed. */
+        return access(cgroup->path, F_OK) != 0;
     while (!empty && fgets(line, sizeof line, file) != NULL)
         empty = strcmp(line, "populated 0\n") == 0;
     (void)fclose(file);

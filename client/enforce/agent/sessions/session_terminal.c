@@ -112,8 +112,8 @@ static bool has_open(pid_t pid, const struct stat *terminal)
     return false;
 }
 
-/* Writes the notice to the process's terminal. If this returns false, another process on that terminal may still
- * confirm its identity. */
+/* Writes the notice to the process's terminal. After a failure, the caller may try another process on the same
+ * terminal. */
 static bool write_notice(const struct process *process, const char *notice)
 {
     char path[32];

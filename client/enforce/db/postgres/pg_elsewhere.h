@@ -16,8 +16,8 @@ extern const char pg_other_standbys[];
 extern const char pg_prepared_transactions[];
 /* Returns max_prepared_transactions, such as "10", or no row if it is 0. */
 extern const char pg_prepared_max[];
-/* Returns an explanatory row if an intermediary such as a pooler is present. It detects that the backend's PID differs
- * from $1, the result of PQbackendPID. */
+/* Returns an explanatory row if an intermediary such as a pooler is present. The query detects an intermediary because
+ * the backend's PID then differs from $1, the result of PQbackendPID. */
 extern const char pg_pooler[];
 /* Returns a string that identifies a running server. It changes when the server restarts or the address moves to
  * another server. */

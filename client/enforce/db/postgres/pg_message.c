@@ -161,7 +161,8 @@ lapse_result pg_write(struct buf *out, char type, struct slice body)
 
 lapse_result pg_write_negotiation(struct buf *out, const struct pg_opening *startup)
 {
-    uint8_t body[PG_OPENING_MAX]; /* The names are shorter than the packet that contained them. */
+    /* The list of names fits, because it is shorter than the startup packet that contained the names. */
+    uint8_t body[PG_OPENING_MAX];
     size_t len = 8;
     uint32_t n = 0;
     struct pg_parameter parameter;
@@ -173,7 +174,8 @@ lapse_result pg_write_negotiation(struct buf *out, const struct pg_opening *star
         len += strlen(parameter.name) + 1;
         n++;
     }
-    put_number(body, VERSION_3 << 16); /* Clients expect the major version too. */
+    /* Clients expect the major version in this field, in addition to the minor version. */
+    put_number(body, VERSION_3 << 16);
     put_number(body + 4, n);
     return startup->minor == 0 && n == 0 ? lapse_ok() : pg_write(out, 'v', slice_of(body, len));
 }

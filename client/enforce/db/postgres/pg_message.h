@@ -13,14 +13,15 @@
 #define PG_OPENING_MAX 10000u
 #define PG_CANCEL_BYTES 16u
 #define PG_HEADER_BYTES 5u
-/* Startup parameter that `lapse connect` sends to the proxy. It requires the database to belong to this resource. */
+/* Startup parameter that `lapse connect` sends to the proxy. The proxy refuses the connection unless the database
+ * belongs to the resource that the parameter names. */
 #define PG_ONLY_RESOURCE "lapse.resource"
 
 enum pg_opening_kind { PG_REQUEST_TLS, PG_REQUEST_GSS, PG_REQUEST_CANCEL, PG_STARTUP };
 
 struct pg_opening {
     enum pg_opening_kind kind;
-    uint32_t pid, secret;    /* PG_REQUEST_CANCEL */
+    uint32_t pid, secret;    /* PG_REQUEST_CANCEL: the key of the connection whose statement is to be cancelled. */
     uint16_t minor;          /* PG_STARTUP: the minor version of protocol 3. */
     struct slice parameters; /* PG_STARTUP: name NUL value NUL ..., borrowed from the packet. */
 };

@@ -11,8 +11,8 @@ enum token_kind { TOKEN_END, TOKEN_WORD, TOKEN_STRING, TOKEN_BODY, TOKEN_OTHER }
 
 struct token {
     enum token_kind kind;
-    size_t begin, end;             /* with its quotes */
-    size_t inner_begin, inner_end; /* without them; STRING and BODY ($$...$$) */
+    size_t begin, end;             /* The token's range, including its quotes. */
+    size_t inner_begin, inner_end; /* For STRING and BODY ($$...$$): the range without the quotes. */
 };
 
 static uint8_t byte_at(struct slice text, size_t i)
@@ -145,7 +145,8 @@ enum position { AT_START, AFTER_VERB, IN_ROLE, ELSEWHERE };
 
 static enum position next_position(enum position position, struct slice text, const struct token *token, bool in_body)
 {
-    static const char *const starts[] = {"begin", "then", "else", "loop", NULL}; /* in a body of PL/pgSQL */
+    /* In a PL/pgSQL body, a statement also starts after these keywords. */
+    static const char *const starts[] = {"begin", "then", "else", "loop", NULL};
     static const char *const verbs[] = {"create", "alter", NULL}, *const objects[] = {"role", "user", "group", NULL};
     if ((token->kind == TOKEN_OTHER && text.data[token->begin] == ';') || (in_body && is_word(text, token, starts)))
         return AT_START;

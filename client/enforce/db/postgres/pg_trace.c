@@ -23,14 +23,14 @@ struct text {
 /* The values bound to a portal, or the arguments of a function call. */
 struct values {
     uint32_t n;
-    struct text *text; /* NULL: not kept */
+    struct text *text; /* NULL if the values are not stored. */
 };
 
 /* "" names the unnamed statement or portal, which each Parse or Bind replaces. */
 struct named {
     char name[NAME_MAX_BYTES + 1];
     struct text *text;
-    struct values values; /* Only for a portal. */
+    struct values values; /* The bound values. Only a portal has them. */
 };
 
 struct names {
@@ -46,24 +46,26 @@ enum step_kind {
     STEP_EXECUTE,
     STEP_CLOSE,
     STEP_SYNC,
-    STEP_COPY_END, /* Has no response of its own. */
+    STEP_COPY_END, /* The end of COPY data, to which the server sends no separate response. */
 };
 
 /* A client message to which the server has not responded yet. */
 struct step {
     enum step_kind kind;
-    struct text *text;    /* QUERY, PARSE */
-    char *name;           /* PARSE, BIND, EXECUTE; CLOSE: with an "S" or a "P" in front */
+    struct text *text; /* QUERY, PARSE */
+    /* The name of the statement or portal, for PARSE, BIND and EXECUTE. For CLOSE, it has the prefix "S" or "P". */
+    char *name;
     char *of;             /* BIND: the statement's name */
     struct values values; /* BIND, and QUERY for a function call */
     int64_t sent_us;
 };
 
 struct pg_trace {
-    int64_t now_us;        /* Timestamp of the current call. */
-    int64_t last_ended_us; /* When the last statement completed, which is when a pipelined one starts. */
+    int64_t now_us; /* Timestamp of the current call. */
+    /* The time at which the last statement completed. The next pipelined statement starts at the same time. */
+    int64_t last_ended_us;
     struct names statements, portals;
-    struct step *steps; /* oldest first, from `first` on */
+    struct step *steps; /* The pending steps, oldest first, starting at index `first`. */
     uint32_t first, n, capacity;
     size_t kept;     /* Total bytes of all stored strings. */
     bool skips;      /* After an error, the server skips all messages up to the next Sync. */
@@ -71,7 +73,7 @@ struct pg_trace {
     bool copies;     /* COPY ... FROM STDIN is in progress, during which the server ignores Sync. */
     bool data;       /* COPY data has started to arrive. */
     uint64_t copied; /* Bytes of COPY data for the current statement. */
-    struct buf copy; /* The start of that data. */
+    struct buf copy; /* The first bytes of the COPY data. */
     bool keeps_values;
     uint64_t unseen;
     struct {
@@ -334,8 +336,8 @@ static void on_copy_data(struct pg_trace *trace, struct slice front, uint32_t le
     CHECK(lapse_is_ok(buf_append(&trace->copy, front.data, front.len < available ? front.len : available)));
 }
 
-/* Returns false for other messages during COPY. If COPY failed among them, only the server would know which ones it
- * consumed. No real client sends them. */
+/* Returns false for a message that does not belong in a COPY that is in progress. If the COPY failed, the trace could
+ * not determine which of these messages the server has consumed. No real client sends them. */
 static bool fits_copy(const struct pg_trace *trace, char type)
 {
     if (strchr("dcfHX", type) != NULL)
@@ -505,7 +507,7 @@ static void on_copy_in(struct pg_trace *trace)
     trace->broken = trace->n > 1 && trace->steps[trace->first + 1].kind != STEP_COPY_END;
 }
 
-/* Handles the last response to a Describe. A Query also produces this message. */
+/* Handles the server's last response to a Describe. The server also sends this message for a Query. */
 static void on_described(struct pg_trace *trace)
 {
     if (oldest_step(trace) != NULL && is_at(trace, STEP_DESCRIBE))
@@ -515,7 +517,8 @@ static void on_described(struct pg_trace *trace)
 static void on_ready(struct pg_trace *trace)
 {
     trace->skips = trace->data = false;
-    /* The server has passed these steps without a response, so the meaning of their names is now unknown. */
+    /* The server has skipped these steps without a response, so it is now unknown which statements their names refer
+     * to. */
     for (; oldest_step(trace) != NULL && !is_at(trace, STEP_QUERY) && !is_at(trace, STEP_SYNC); drop_oldest(trace)) {
         const struct step *step = oldest_step(trace);
         if (step->kind == STEP_PARSE)

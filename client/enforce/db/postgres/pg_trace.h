@@ -37,11 +37,12 @@ struct pg_statement {
     int64_t began_us, took_us;
     bool failed;
     struct slice result; /* "UPDATE 3", or the error's SQLSTATE */
-    /* Other data that the client sent for the statement, which could also contain SQL. */
-    uint32_t n_values;   /* Number of values bound to its parameters. */
-    struct slice values; /* The start of their wire form (formats, count and bytes), or empty if not stored. */
-    uint64_t copied;     /* bytes of COPY ... FROM STDIN */
-    struct slice data;   /* The start of the COPY data, or empty if not stored. */
+    /* The following members describe data that the client sent with the statement, which could also contain SQL. */
+    uint32_t n_values; /* Number of values bound to the statement's parameters. */
+    /* The start of the bound values in wire format (formats, count and bytes), or empty if they are not stored. */
+    struct slice values;
+    uint64_t copied;   /* bytes of COPY ... FROM STDIN */
+    struct slice data; /* The start of the COPY data, or empty if not stored. */
 };
 typedef void (*pg_statement_cb)(void *arg, const struct pg_statement *statement);
 
@@ -59,7 +60,8 @@ void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint
  * Its latest bytes must then not be forwarded to the server. */
 bool pg_trace_can_follow(const struct pg_trace *trace);
 void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int64_t now_us);
-/* Returns true if the client is so far ahead that reading from it should pause until the server responds. */
+/* Returns true if the client has so many steps without a response that reading from it should pause until the server
+ * responds. */
 bool pg_trace_is_full(const struct pg_trace *trace);
 /* Returns the number of statements that were executed under a name whose SQL was not stored. */
 uint64_t pg_trace_unseen(const struct pg_trace *trace);

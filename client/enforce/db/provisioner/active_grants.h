@@ -26,8 +26,8 @@ void active_grants_free(struct active_grants *grants);
 /* Call these from the guard's on_grant and on_grant_removed. */
 void active_grants_update(struct active_grants *grants, const struct lapse_grant *grant);
 void active_grants_remove(struct active_grants *grants, const char *id);
-/* Hashes an action to one of 64 bits, so actions may collide. The bits avoid checks for actions that were never
- * granted, each of which would record a denial that operators see. */
+/* Hashes an action to one of 64 bits, so actions may collide. With these bits, the provisioner skips the check for an
+ * action that was never granted. Each skipped check would have recorded a denial that operators see. */
 uint64_t active_grants_bit(const char *action);
 /* Returns a snapshot, which the caller frees, or NULL if there are no grants. Thread-safe. */
 struct active_grant *active_grants_copy(struct active_grants *grants, size_t *n);

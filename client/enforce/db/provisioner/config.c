@@ -208,7 +208,8 @@ void provisioner_digest_accounts(const struct provisioner_database *database, ch
                                      slice_str(account->name)};
         sha256_of(line, ARRAY_LEN(line), hash);
         for (size_t j = 0; j < sizeof digest; j++)
-            digest[j] ^= hash[j]; /* The subjects differ, so no line cancels another. */
+            /* Each line has a different subject, so no two hashes cancel each other in the XOR. */
+            digest[j] ^= hash[j];
     }
     slice_to_hex(slice_of(digest, ACCOUNTS_DIGEST_SIZE / 2), out);
 }

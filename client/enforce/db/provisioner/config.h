@@ -18,8 +18,8 @@ struct provisioner_account {
     char subject[LIMIT_SUBJECT + 1];
 };
 
-/* The setting server.NAME = ADDRESS. It adds a server with the same accounts, under the name by which the first server
- * knows it. */
+/* The setting server.NAME = ADDRESS, which adds a server that replicates the accounts. NAME is the name under which the
+ * first server lists that server. */
 struct provisioner_server {
     char name[LIMIT_PROVISIONER_NAME + 1];
     char address[AGENT_PATH_SIZE]; /* "" if the server accepts no logins. */
@@ -27,7 +27,7 @@ struct provisioner_server {
 
 struct provisioner_database {
     char name[LIMIT_POINT_ID + 1];
-    uint32_t line; /* Line of its first setting. */
+    uint32_t line; /* The line of the section's first setting in the file. */
     enum provisioner_kind kind;
     char resource[LIMIT_RESOURCE + 1];
     char server
@@ -55,7 +55,8 @@ struct provisioner_config {
  * has to be released. */
 lapse_result provisioner_config_load(const char *file, struct provisioner_config *config,
                                      struct lapse_error *error) LAPSE_MUST_USE;
-/* Like settings_take_live. Changes to databases require a restart. */
+/* Applies the settings of `fresh` that can change without a restart (see settings_take_live). Changes to databases
+ * require a restart. */
 void provisioner_config_apply_live(struct provisioner_config *config, struct provisioner_config *fresh,
                                    struct buf *changed, struct buf *held);
 /* Writes the name of the subject's account on the server, at most LIMIT_PROVISIONER_NAME bytes. If the subject has

@@ -113,7 +113,8 @@ struct access *access_find_listed(struct database *database, const struct server
 
 /* --- Giving roles ------------------------------------------------------------------------------------------------- */
 
-/* Closes the guard session, then drains its pending notices, so that none refers to the access later. */
+/* Closes the guard session, then processes the pending notices from the guard, so that no notice refers to the access
+ * later. */
 void access_release(struct access *access, const struct lapse_guard_session_result *end)
 {
     if (access->session == NULL)
@@ -215,7 +216,7 @@ static bool give_all_roles(struct database *database)
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->phase == OPEN && !access->is_given && lapse_guard_session_is_valid(access->session) &&
             !give_role(access))
-            return false; /* The remaining ones would time out too. */
+            return false; /* The server is unresponsive, so the remaining attempts would time out too. */
     return true;
 }
 
@@ -270,7 +271,7 @@ void access_begin_if_allowed(struct database *database, const char *subject, con
     }
     if (access->session == NULL || !has_account)
         refuse_access(access, access->session == NULL ? error.message : no_account.message);
-    /* It may have been given for another grant. */
+    /* The account may already have the role from another grant. */
     access->at.is_ours = database_has_role(database, access->at.account, access->at.role);
 }
 
@@ -296,7 +297,7 @@ static void begin_all(struct database *database)
 static void apply_notice(const struct notice *notice)
 {
     struct access *access = notice->access;
-    if (is_terminating(access)) /* The access was adopted while already terminating. */
+    if (is_terminating(access)) /* The access was found on the server, and its termination has already started. */
         return;
     if (notice->reason != NULL) {
         access->phase = access->phase == UNLISTED ? UNLISTED : ENDING;
@@ -305,7 +306,7 @@ static void apply_notice(const struct notice *notice)
         access->ending_us = notice->time_us;
     } else {
         memcpy(access->at.grant, notice->grant, sizeof access->at.grant);
-        access->is_given = false;                       /* Give it again with the new deadline. */
+        access->is_given = false;                       /* Give the role again with the new deadline. */
         access->counted_began = access->seen_began = 0; /* Existing connections also count as uses of the new grant. */
     }
 }
@@ -336,7 +337,8 @@ static void schedule_removal(struct database *database, const struct server_acce
     log_access(LOG_WARN, "revoking a database role that no active grant allows", access, "");
 }
 
-/* Begins the guard session under `grant`. If that grant still allows the access, only an UNLISTED access keeps the session. */
+/* Begins the guard session under `grant`. If that grant still allows the access, the session is closed again, unless
+ * the access is in the phase UNLISTED. */
 static void adopt_under(struct access *access, const char *subject, const char *grant)
 {
     const struct provisioner_database *config = access->database->config;
@@ -413,12 +415,14 @@ static void on_listed(void *arg, const struct server_access *at)
     struct access *access = access_find_listed(database, at);
     if (access != NULL && access->phase != REFUSED) {
         access->is_seen = true;
-        /* Give the role again if the provisioner's marker is missing. The exec kind has no markers. */
+        /* Give the role again if the server lacks the marker that attributes it to the provisioner. Databases of kind
+         * exec have no markers. */
         access->is_given = access->is_given && (at->is_ours || at->began_before_ms == INT64_MAX);
         if (access->phase != FOREIGN && !access->is_given && !access->at.is_ours)
             access->at.is_ours = is_ours(database, at);
     } else if (access != NULL && !at->is_ours) {
-        keep_foreign_role(database, at); /* This foreign role caused the refusal. */
+        /* The access was refused because the account already has this role from outside Lapse. */
+        keep_foreign_role(database, at);
     } else if (is_ours(database, at)) {
         schedule_removal(database, at);
     } else if (!database->is_unsure) {
@@ -426,7 +430,7 @@ static void on_listed(void *arg, const struct server_access *at)
     }
 }
 
-/* Returns true if the access already verifies this role, and its exposure would match the same commands. */
+/* Returns true if `access` already tracks the role in `at`, and the same commands would match its exposure. */
 static bool covers_unverified(const struct access *access, const struct server_access *at)
 {
     if (!server_access_is_same(&access->at, at))
@@ -452,8 +456,8 @@ static void on_unverified(void *arg, const struct server_access *at)
         add_access(database, at, UNLISTED)->added_us = 0;
 }
 
-/* Adds the roles that the exposures of ended instances concern. The cluster's grants are the record of the roles that an
- * instance may have given, so the scan is no evidence if the cluster has dropped some of them. */
+/* Adds the roles that the exposures of earlier provisioner processes concern. Only the cluster's grants record which
+ * roles a process may have given, so the scan proves nothing if the cluster has dropped some of those grants. */
 static void advance_scan(struct database *database)
 {
     struct lapse_error error;
@@ -493,7 +497,7 @@ static bool reconcile_server(struct database *database)
         note_server(database, &error);
         return false;
     }
-    /* Each termination repeats this check and handles its errors. */
+    /* Ignore an error here, because each termination repeats this check and handles its errors. */
     (void)servers_find_remaining_access(&database->servers, &error);
     note_server(database, NULL);
     TAILQ_FOREACH (access, &database->accesses, entry)
@@ -543,7 +547,8 @@ static void poll_usage(struct database *database)
 
 /* ---- The thread */
 
-/* Everything that the thread reads from the server afterwards is evidence for the requested scan. */
+/* Starts the scan if the guard has requested it. Only data that is read from the server after this point counts as
+ * evidence for the scan. */
 static void start_scan_if_wanted(struct database *database)
 {
     CHECK(pthread_mutex_lock(&database->lock) == 0);
@@ -553,7 +558,8 @@ static void start_scan_if_wanted(struct database *database)
     CHECK(pthread_mutex_unlock(&database->lock) == 0);
 }
 
-/* The guard reports an access that has a session. An access without one keeps the scan open. */
+/* Completes the scan unless an unverified access lacks a guard session. The guard itself reports each access that has a
+ * session. */
 static void complete_scan_if_verified(struct database *database)
 {
     const struct access *access;
@@ -576,8 +582,8 @@ static bool reconcile_if_due(struct database *database, enum lapse_guard_state s
 {
     if (!is_reconcile_due(database))
         return true;
-    /* A guard that has not reached the cluster yet knows no grants, so leave the server unchanged. After one lease, the
-     * guard's denial applies and all roles are removed. */
+    /* A guard that has not reached the cluster yet has no grants, so leave the server unchanged. If the cluster is
+     * still unreachable one lease after the start, the guard's denial applies and all roles are removed. */
     bool may_compare = state == LAPSE_GUARD_DECIDING ||
                        clock_boot_us() - database->started_us > (int64_t)database->options.lease_ms * 1000;
     if (!may_compare || !reconcile_server(database))
@@ -602,12 +608,14 @@ static bool run_round(struct database *database)
 {
     struct lapse_guard_status status;
     lapse_guard_get_status(database->options.guard, &status);
-    if (status.state == LAPSE_GUARD_FENCED && !status.is_locked) /* the successor adopts the roles */
+    /* Leave the roles to the process that has taken over this point's ID. */
+    if (status.state == LAPSE_GUARD_FENCED && !status.is_locked)
         return true;
     start_scan_if_wanted(database);
     database_terminate_pending(database);
     if (is_reconcile_due(database)) {
-        /* Retry refused accesses, because the account may exist now. Drop foreign roles that no longer exist. */
+        /* Retry refused accesses, because the account may exist now. Stop tracking roles from outside Lapse that no
+         * longer exist. */
         struct access *access, *next;
         for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
             next = TAILQ_NEXT(access, entry);

@@ -27,9 +27,11 @@ struct database_options {
     const struct point_config *point; /* Settings for connecting to the cluster. */
     struct lapse_guard *guard;
     struct active_grants *grants;
-    uint32_t end_ms;   /* Time that a termination may take before it is reported as failed. */
-    uint32_t lease_ms; /* All roles are removed after this time without contact with the cluster. */
-    /* The scan that database_scan requested is complete. Runs on the database's thread. */
+    uint32_t end_ms; /* Time that a termination may take before it is reported as failed. */
+    /* The lease. The provisioner removes all roles that it has given after this time without contact with the
+     * cluster. */
+    uint32_t lease_ms;
+    /* Called on the database's thread when the scan that database_scan requested is complete. */
     void (*on_scanned)(void *arg);
     void *arg;
 };
@@ -38,7 +40,8 @@ struct database_options {
 struct database *database_start(const struct database_options *options);
 /* Notifies the thread that grants or the guard's state have changed. Thread-safe and non-blocking. */
 void database_notify(struct database *database);
-/* Requests a scan. It is complete when each role of another instance is removed or has become a session. Any thread. */
+/* Requests a scan for the roles that other provisioner processes have given. The scan is complete when each of these
+ * roles is removed or has a guard session in this process. Any thread may call this function. */
 void database_scan(struct database *database);
 /* Returns true once the point is locked, and its roles and their connections are removed. Any thread. */
 bool database_is_cleared(const struct database *database);

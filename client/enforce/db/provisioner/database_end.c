@@ -13,8 +13,10 @@
 #include "client/limits.h"
 #include "client/enforce/db/provisioner/database_internal.h"
 
-#define POLL_MS 5   /* Poll interval while connections are terminating. */
-#define LOGIN_MS 50 /* Time within which a login that was in progress becomes visible. */
+#define POLL_MS 5 /* Poll interval while connections are terminating. */
+/* Time after which a login that was in progress during a termination has appeared in the server's list of
+ * connections. */
+#define LOGIN_MS 50
 
 /* Returns what the account keeps on this server after the access is terminated. */
 static enum server_keeps what_account_keeps(const struct database *database, const struct access *ending)
@@ -50,7 +52,7 @@ static bool terminate_batch(struct database *database, uint32_t server, struct a
         ends[i] = (struct server_end){&accesses[i]->at, what_account_keeps(database, accesses[i])};
     lapse_result result = database->servers.kind->end(database->servers.all[server].server, ends, n, &moment, &error);
     servers_note(&database->servers, server, result, &error);
-    /* One access caused the refusal, so retry them individually. */
+    /* A single access may have caused the server to refuse the batch, so retry the accesses individually. */
     if (result.code == LAPSE_FAILED_PRECONDITION && n > 1) {
         for (uint32_t i = 0; i < n; i++)
             if (!terminate_batch(database, server, &accesses[i], 1))
@@ -119,7 +121,7 @@ static bool on_connection(void *arg, const char *account, const char *what, int6
                              "%s may belong to %s, running inside a routine with its definer's privileges", what,
                              access->at.account);
         access->n_unknown += account == NULL;
-        *moment = is_late_login ? 0 : *moment; /* Repeat the termination after a late login. */
+        *moment = is_late_login ? 0 : *moment; /* Repeat the termination if a login has completed after it. */
     }
     return has_to_end;
 }
@@ -146,7 +148,7 @@ static bool count_connections(struct database *database)
 
 struct holders {
     const struct access *gone;
-    char *found; /* for servers_append */
+    char *found; /* The buffer that servers_append writes to. */
 };
 
 static void on_holder(void *arg, const struct server_access *at)
@@ -222,7 +224,7 @@ bool database_poll_retained(struct database *database)
             continue;
         is_empty = false;
         if (!access_find_remaining(access, now_us, found))
-            break; /* The remaining ones would time out too. */
+            break; /* The server is unresponsive, so the remaining checks would time out too. */
         if (found[0] != '\0') {
             retain_access(access, found);
             continue;
@@ -286,8 +288,8 @@ static bool is_concluded(struct access *access, bool is_clean)
     return true;
 }
 
-/* A role that was never given needs no termination, and its account may not even be a person's. If an earlier process
- * gave the role, that process has an exposure until a scan finds the role. */
+/* A role that was never given needs no termination, and its account may not even belong to a person. If an earlier
+ * process gave the role, the exposure of that process stays open until a scan finds the role. */
 static void drop_those_not_given(struct database *database)
 {
     const struct lapse_guard_session_result end = {.record = "the role was not granted"};
@@ -306,7 +308,7 @@ bool database_drive_terminations(struct database *database, enum phase phase)
     struct access *access, *next;
     uint32_t n = 0;
     drop_those_not_given(database);
-    /* The first server removes the roles, and the change replicates to the followers. */
+    /* The first server removes the roles, and the change replicates to the database's other servers. */
     bool is_responsive = terminate_on_server(database, 0, phase);
     for (uint32_t i = 1; i < database->servers.n; i++) {
         const struct lapse_error *unreachable = servers_last_error(&database->servers, i);

@@ -15,9 +15,10 @@ enum phase { OPEN, ENDING, LATE, RETAINED, REFUSED, FOREIGN, UNLISTED };
 
 enum scan_phase {
     SCAN_IDLE,
-    SCAN_LISTING, /* until the server and the cluster have listed what other instances left */
-    SCAN_BLOCKED, /* until an operator attests the exposure whose grants the cluster has dropped */
-    SCAN_REMOVING /* until the roles that no grant allows are verified as removed */
+    /* Waits for the server and the cluster to list the roles that other provisioner processes have left. */
+    SCAN_LISTING,
+    SCAN_BLOCKED, /* Waits for an operator to attest an exposure whose grants the cluster has dropped. */
+    SCAN_REMOVING /* Waits until the roles that no grant allows are verified as removed. */
 };
 
 struct access {
@@ -25,22 +26,25 @@ struct access {
     struct database *database;
     struct server_access at;
     enum phase phase;
-    struct lapse_guard_session *session; /* NULL if it was found on the server, or refused. */
-    const char *reason;                  /* Static reason for its termination. */
-    uint64_t revision;                   /* Revision of its termination, or 0 if the cluster has none. */
+    struct lapse_guard_session *session; /* NULL if the access was found on the server, or was refused. */
+    const char *reason;                  /* The reason for terminating the access, as a static string. */
+    /* The revision of the event that caused the termination, or 0 if no event in the cluster caused it. */
+    uint64_t revision;
     int64_t added_us, ending_us;
     int64_t moments[SERVERS_MAX]; /* When each server ran the termination, by its own clock; 0: not yet. */
-    int64_t cutoffs[SERVERS_MAX]; /* UNLISTED: connections that began later cannot use the role; 0: not known */
-    /* Start of the newest connection that was counted as a use, and of the newest one seen. */
+    /* UNLISTED: for each server, the time after which new connections cannot use the role; 0 if unknown. */
+    int64_t cutoffs[SERVERS_MAX];
+    /* Start times of the newest connection that was counted as a use of the grant, and of the newest connection that
+     * was seen. */
     int64_t counted_began, seen_began;
-    uint32_t n_connections;   /* Open connections that must be terminated. */
-    uint32_t n_unknown;       /* How many of these may belong to another account. */
-    int64_t clean_us;         /* Since when no connection has been left; 0 if there are some. */
+    uint32_t n_connections; /* Open connections that must be terminated. */
+    uint32_t n_unknown;     /* Number of those open connections that may belong to another account. */
+    int64_t clean_us; /* The time since which the account has had no connection to terminate; 0 while it has one. */
     struct lapse_error error; /* Why the termination is not complete. */
     bool is_given;            /* The role and its current deadline have been sent to the server. */
-    bool is_followed;         /* The search for a successor grant has been done. */
-    bool is_seen;             /* The server listed it in the current reconciliation. */
-    char newest[27];          /* REFUSED: the newest grant at that time. A newer one triggers a retry. */
+    bool is_followed;         /* The provisioner has already searched for another grant that allows the same access. */
+    bool is_seen;             /* The server has listed the role in the current reconciliation. */
+    char newest[27]; /* REFUSED: the newest grant at the time of the refusal. A newer grant triggers a retry. */
 };
 TAILQ_HEAD(accesses, access);
 
@@ -67,12 +71,14 @@ struct database {
     struct servers servers;
     struct origin origin;
     struct accesses accesses;
-    struct active_grant *grants; /* Snapshot for the current round. */
+    struct active_grant *grants; /* A snapshot of the active grants, for the current round. */
     size_t n_grants;
     int64_t started_us, reconcile_us, use_us;
     uint32_t stand_by_ms; /* Maximum delay until the servers need the next round; 0: no limit. */
     enum scan_phase scan;
-    bool sees_lock;      /* A lock blocks a grant. Poll, because no event reports its removal. */
+    /* A Lapse lock blocks a grant. The thread polls while this is set, because no event reports that a lock was
+     * lifted. */
+    bool sees_lock;
     bool is_unavailable; /* The server has been logged as unavailable. */
     bool is_unsure;      /* The cluster or the server did not report whether Lapse gave a role. */
 };

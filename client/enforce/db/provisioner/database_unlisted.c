@@ -18,8 +18,8 @@
 struct use_search {
     const struct access *access;
     bool has_role;
-    int64_t cutoff; /* a connection that began later cannot use the role */
-    int64_t newest; /* start of the newest connection that can; 0: there is none */
+    int64_t cutoff; /* A connection that began after this time cannot use the role. */
+    int64_t newest; /* Start time of the newest connection that can use the role; 0 if there is none. */
 };
 
 static void on_member(void *arg, const struct server_access *at)
@@ -91,7 +91,7 @@ static bool is_given_again(const struct access *unlisted)
 
 static void start_termination(struct access *access)
 {
-    if (access->session != NULL && access->reason == NULL) /* its grant is still active */
+    if (access->session != NULL && access->reason == NULL) /* The access's grant is still active. */
         return;
     access->phase = ENDING;
     access->at.is_ours = true;
@@ -100,7 +100,8 @@ static void start_termination(struct access *access)
     access->error.message[0] = '\0';
 }
 
-/* Takes one step in the diagram, and may free the access. Returns false if a server failed. */
+/* Advances the access by one step in the diagram at the top of this file, and may free it. Returns false if a server
+ * failed. */
 static bool step_access(struct access *access, int64_t since_us)
 {
     const struct servers *servers = &access->database->servers;
@@ -140,7 +141,7 @@ bool database_poll_unlisted(struct database *database)
             continue;
         is_empty = false;
         if (!step_access(access, now_us))
-            break; /* The remaining ones would time out too. */
+            break; /* The server is unresponsive, so the remaining checks would time out too. */
     }
     if (!is_empty)
         database_terminate_pending(database);
