@@ -102,7 +102,7 @@ static void end_used_up(struct worker_job *job)
     struct mcp_uses *uses = CONTAINER_OF(job, struct mcp_uses, job);
     const struct lapse_use_args args = {.grant_id = uses->grant, .long_running = true};
     struct lapse_mutation ended;
-    /* If this fails, the grant stays active until its deadline, but allows nothing. */
+    /* If this call fails, the used-up grant stays active until its deadline, but allows nothing. */
     if (!uses->access->closing &&
         lapse_is_ok(lapse_use(uses->access->client, &args, LIMIT_MCP_ACCESS_CALL_MS, &ended, NULL)))
         lapse_mutation_free(&ended);
@@ -189,7 +189,8 @@ static void destroy_ask(struct mcp_ask *ask)
     free(ask);
 }
 
-/* Reports the answer for one target of a call, if it decides the call. The callback may free the ask. */
+/* Reports the decision for one target of a tool call, if that target decides the whole call. The callback may free
+ * `ask`. */
 static void answer_call(struct mcp_ask *ask)
 {
     struct mcp_answer *answer = &ask->answer;
@@ -244,7 +245,8 @@ static void run_job(struct worker_job *job)
                                                      [ASK_FOR_LIST] = mcp_list_preview,
                                                      [ASK_FOR_ADMISSION] = mcp_cluster_admit,
                                                      [ASK_FOR_RENEWAL] = mcp_cluster_extend};
-    /* Skip abandoned calls. No limit counts them, so they must consume neither a worker's time nor a use. */
+    /* Skip a call that has been freed in the meantime. No limit counts freed calls, so they must consume neither a
+     * worker's time nor a use of a grant. */
     if (!ask->is_freed)
         (ask->state == ASK_SPENDING ? mcp_cluster_spend : jobs[ask->purpose])(ask);
     make_ready(ask);
@@ -297,7 +299,7 @@ static const char *begin_sessions(struct mcp_ask *ask)
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     (void)snprintf(description, sizeof description, "%s %.*s", ask->target.action,
                    LIMIT_SESSION_DESCRIPTION - LIMIT_ACTION - 1, ask->target.resource);
-    /* Pin the session, because another grant might belong to another task or not count this use. */
+    /* Pin the session to its grant, because another grant might belong to another task or not count this use. */
     struct lapse_guard_session_options call = {.query =
                                                    mcp_query_of(&ask->agent, ask->target.resource, ask->target.action),
                                                .grant = is_named ? ask->grant.id : NULL,
@@ -426,7 +428,7 @@ static void on_timer(uv_timer_t *timer)
     }
 }
 
-/* Restarts the ask within APPROVAL_POLL_MS. */
+/* Schedules the access decision to restart within APPROVAL_POLL_MS. */
 static void retry_later(struct mcp_ask *ask)
 {
     struct mcp_access *access = ask->access;
@@ -476,7 +478,7 @@ static void after_asking(struct mcp_ask *ask)
     }
     if (ask->agent.has_token)
         known->grants[known->n_remembered++ % ARRAY_LEN(known->grants)] = ask->grant;
-    /* Keep the turn, so that this call gets a use of the grant that it requested. */
+    /* Keep the AI agent's other calls queued, so that this call gets a use of the grant that it requested. */
     if (must_spend(ask))
         hand_to_worker(ask, ASK_SPENDING);
     else
@@ -515,7 +517,7 @@ static void step_ask(struct mcp_ask *ask)
         try_guard(ask);
 }
 
-/* Processes only the asks that are ready now, so that the loop's other work is not starved. */
+/* Processes only the pending decisions that are ready now, so that the loop's other work is not starved. */
 static void on_wake(struct async_notify *wake)
 {
     struct mcp_access *access = CONTAINER_OF(wake, struct mcp_access, wake);
@@ -549,8 +551,8 @@ struct mcp_ask *mcp_ask_new(struct mcp_access *access, enum mcp_ask_purpose purp
     return ask;
 }
 
-/* Removes a string for approvers from a call, and copies it as one line without hidden characters. It is truncated to
- * fit. */
+/* Removes a string for approvers, such as the reason, from a call. Copies the string to `out` as one line without
+ * hidden characters, truncated to fit. */
 static void extract_text(json_t *params, const char *argument, const char *meta, char *out, size_t size)
 {
     json_t *arguments = json_object_get(params, "arguments"), *metas = json_object_get(params, "_meta");
@@ -573,7 +575,8 @@ static void extract_text(json_t *params, const char *argument, const char *meta,
     (void)json_object_del(metas, meta);
 }
 
-/* Creates the ask for one target of a call. It copies the AI agent's reason from `previous`, unless that is NULL. */
+/* Creates the pending decision for one target of a call. It copies the AI agent's reason from `previous`, unless that
+ * is NULL. */
 static struct mcp_ask *add_target(struct mcp_access *access, const struct mcp_question *question,
                                   struct mcp_ask *previous, mcp_answer_cb callback, void *arg)
 {
@@ -581,7 +584,8 @@ static struct mcp_ask *add_target(struct mcp_access *access, const struct mcp_qu
     ask->callback = callback;
     ask->data = question->data;
     ask->dry_run = question->dry_run;
-    ask->is_offered = question->kind == MCP_RESOURCE; /* No list contains all valid URIs. */
+    /* A resource always counts as offered by the server, because no list contains all valid URIs. */
+    ask->is_offered = question->kind == MCP_RESOURCE;
     ask->first = previous == NULL ? ask : previous->first;
     if (previous == NULL) {
         extract_text(question->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
@@ -697,7 +701,8 @@ void mcp_ask_close_sessions(struct mcp_ask *ask, enum lapse_tool_call_outcome ou
 
 static void free_ask(struct mcp_ask *ask)
 {
-    close_sessions(ask, LAPSE_TOOL_CALL_NOT_SENT, NULL); /* Another target of the call may have been refused. */
+    /* Close the sessions that are already open, because another target of the call may have been refused. */
+    close_sessions(ask, LAPSE_TOOL_CALL_NOT_SENT, NULL);
     if (ask->state == ASK_QUEUED) {
         TAILQ_REMOVE(&ask->known->queue, ask, entry);
     } else if (ask->state == ASK_WAITING) {

@@ -21,14 +21,14 @@ struct mcp_agent {
     bool has_certificate, has_token;
     bool has_login; /* The certificate was issued by a login CA. */
     uint8_t certificate_sha256[32], key_sha256[32], token_sha256[32];
-    uint64_t login_signer; /* As in lapse_guard_query. */
-    const char *advisory;  /* How it can bypass the gateway (advisory.h), or NULL if no way was found. */
+    uint64_t login_signer; /* Identifies the signer of a login certificate. See lapse_guard_query. */
+    const char *advisory;  /* How the AI agent can bypass the gateway (advisory.h), or NULL if no way was found. */
 };
 
 /* The [access] section of the gateway's file, and its mappings. Plain data. */
 struct mcp_access_config {
     bool requests;        /* Request missing grants on the AI agent's behalf. */
-    uint32_t duration_ms; /* Duration of such a grant, unless its rule allows less. */
+    uint32_t duration_ms; /* Duration of a grant that the gateway requests, unless the policy rule allows less. */
     uint32_t wait_ms;     /* How long a call waits for an approver. */
     struct mcp_mappings mappings;
 };
@@ -45,7 +45,7 @@ struct mcp_ask;
  * segment of a resource) and `config`. Fails like lapse_client_new. */
 lapse_result mcp_access_new(struct point *point, const char *server, const struct mcp_access_config *config,
                             struct mcp_access **access, struct lapse_error *error) LAPSE_MUST_USE;
-/* Applies a reloaded configuration. Asks in progress keep their settings. */
+/* Applies a reloaded configuration. Decisions in progress keep their settings. */
 void mcp_access_configure(struct mcp_access *access, const struct mcp_access_config *config);
 /* Call it from point_callbacks.renewed. */
 void mcp_access_renewed(struct mcp_access *access);
@@ -68,13 +68,14 @@ lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *ag
 #define MCP_TICKET_META "lapse/ticket"
 
 struct mcp_question {
-    const struct mcp_agent *agent; /* Must be identified. It is copied. */
+    const struct mcp_agent *agent; /* The AI agent, which mcp_access_identify must have accepted. It is copied. */
     enum mcp_kind kind;
     /* The message's `params`, with `name` or `uri`, `arguments` and `_meta`. mcp_access_ask removes the AI agent's
      * reason from it before returning. Send this object to the server, not the received bytes. */
     json_t *params;
     void *data; /* The lapse_guard_session_data of the call's sessions. */
-    /* Request, spend and record nothing. This is for completion/complete, whose `ref` is passed as `params`. */
+    /* Check access without requesting a grant, spending a use or recording anything. This is for completion/complete,
+     * whose `ref` is passed as `params`. */
     bool dry_run;
 };
 
@@ -82,8 +83,8 @@ struct mcp_answer {
     enum {
         MCP_PERMITTED, /* The ask holds guard sessions, which the caller closes with mcp_ask_close_sessions. */
         MCP_NOT_PERMITTED,
-        /* The cluster will refuse the call, which may put its task on hold. The caller checks whether the server offers
-         * the tool or prompt, and calls mcp_ask_resume. The callback then runs again. */
+        /* The cluster will refuse the call, and a refusal may put the AI agent's task on hold. The caller checks
+         * whether the server offers the tool or prompt, and calls mcp_ask_resume. The callback then runs again. */
         MCP_UNLESS_UNKNOWN
     } outcome;
     /* Static: "ALLOWS", "PENDING", "NO_REASON", "DENIED", "LOCKED", ... Already counted and logged. */
@@ -97,13 +98,15 @@ typedef void (*mcp_answer_cb)(void *arg, const struct mcp_answer *answer);
  * them is. The decision takes at most `wait_ms` plus LIMIT_MCP_ACCESS_CALL_MS. */
 struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *question, mcp_answer_cb callback,
                                void *arg);
-/* Continues after MCP_UNLESS_UNKNOWN. A call whose name the server does not offer is refused without a request. */
+/* Continues after MCP_UNLESS_UNKNOWN. If the server does not offer the tool or prompt, the call is refused without an
+ * access request to the cluster. */
 void mcp_ask_resume(struct mcp_ask *ask, bool is_offered);
 /* Returns the memory that the ask occupies, in bytes. */
 size_t mcp_ask_size(const struct mcp_ask *ask);
 
-/* The next five functions are for a permitted call. It has a guard session for each target. If its token belongs to
- * another grant, each has a companion under that grant. on_terminate_session may name any of them. */
+/* The next five functions are for a permitted call, which has a guard session for each target. If the AI agent's token
+ * belongs to another grant, each target has a second session under that grant. on_terminate_session may name any of
+ * these sessions. */
 
 /* Returns true if all sessions are valid. */
 bool mcp_ask_may_pass(const struct mcp_ask *ask);
@@ -127,8 +130,9 @@ struct mcp_ask *mcp_access_admit(struct mcp_access *access, const struct mcp_age
 struct mcp_ask *mcp_access_list(struct mcp_access *access, const struct mcp_agent *agent, json_t *result,
                                 void (*callback)(void *arg), void *arg);
 
-/* Call it once for each ask: before its callback to cancel it, inside the callback, or, after a permit, when the call
- * has completed and its session is closed. A request that was created for the ask remains. Accepts NULL. */
+/* Frees a decision. Call it exactly once: before the callback to cancel the decision, inside the callback, or, after a
+ * permit, when the call has completed and its session is closed. An access request that was created in the cluster is
+ * not withdrawn. Accepts NULL. */
 void mcp_ask_free(struct mcp_ask *ask);
 
 #endif

@@ -108,8 +108,8 @@ static void refuse_terminal(struct mcp_ask *ask, const struct lapse_grant *grant
 
 /* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-/* All requests of one job share its deadline. The result is at least 1, because 0 would select the library's
- * default. */
+/* Returns the time left until the job's deadline, which all of its requests share. The result is at least 1, because 0
+ * would select the library's default. */
 static uint32_t time_left_ms(const struct mcp_ask *ask)
 {
     return ask->access->closing ? 1 : (uint32_t)max_i64(ask->job_until_ms - clock_boot_ms(), 1);
@@ -145,7 +145,7 @@ static void select_grant(struct mcp_ask *ask, const struct lapse_grant *found)
     struct mcp_known_grant *grant = &ask->grant;
     struct lapse_error error;
     if (strcmp(found->id, ask->refused_use_grant) ==
-        0) { /* It has uses left, but spending one fails for another reason. */
+        0) { /* The grant has uses left, but spending a use fails for another reason. */
         refuse_as_cluster(ask, &ask->refusal);
     } else if (!lapse_is_ok(lapse_guard_wait_revision(guard, found->activated_revision, time_left_ms(ask), &error))) {
         refuse_as_cluster(ask, &error);
@@ -165,7 +165,7 @@ static void select_existing(struct mcp_ask *ask, const char *id)
         refuse_as_cluster(ask, &error);
         return;
     }
-    /* A call that started now could be terminated before an extension is approved. */
+    /* If the grant expires soon, a call that started now could be terminated before an extension is approved. */
     const struct lapse_grant *grant = &view.grant;
     ask->awaits_expiry = ask->requests && !ask->dry_run && grant->requested_via[0] != '\0' && grant->automatic &&
                          grant->deadline_ms - view.time_ms <
@@ -178,7 +178,7 @@ static void select_existing(struct mcp_ask *ask, const char *id)
 /* Queries whether the AI agent has or may request one of the `listed` items. */
 static lapse_result has_any_access(struct mcp_ask *ask, bool *has_access, struct lapse_error *error)
 {
-    *has_access = ask->agent.has_token; /* A token belongs to an active grant on this server. */
+    *has_access = ask->agent.has_token; /* A valid token proves that the AI agent has an active grant on this server. */
     for (size_t i = 0; i < ask->n_listed && !*has_access; i++) {
         const struct lapse_preview_item item = {ask->listed[i].resource, ask->listed[i].action};
         struct lapse_preview preview;
@@ -203,8 +203,9 @@ void mcp_cluster_admit(struct mcp_ask *ask)
                        ask->access->server);
 }
 
-/* Interrupts the ask if its request would be refused, and the server may not offer the call's name. Returns false if the
- * request is to be sent. An AI agent without any access must not cause a message to the server. */
+/* Interrupts the decision if the cluster would refuse the access request, so that the caller can first check whether
+ * the server offers the tool or prompt. Returns false if the request is to be sent. An AI agent without any access must
+ * not cause a message to the server. */
 static bool interrupt_if_unknown(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
 {
     struct lapse_error error;
@@ -255,7 +256,7 @@ static bool refuse_if_denied(struct mcp_ask *ask, const struct lapse_access_prev
 static bool refuse_if_incomplete(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
 {
     const struct mcp_agent *agent = &ask->agent;
-    /* A request that needs manual approval is shown to an approver in any case. */
+    /* A request that needs manual approval always needs a reason, because an approver reads it. */
     const bool needs_reason =
         access_preview->needs_justification ||
         (access_preview->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL && !access_preview->needs_manual_approval);

@@ -26,7 +26,7 @@
 #define MCP_TEXT_SIZE 1536
 #define MCP_AGENT_BUCKETS 1024u
 #define MCP_LOGGED_NAMES 1024u
-/* Number of recent denials that are remembered as reported to an AI agent. */
+/* Number of recent denials for which the gateway remembers that it has reported them to the AI agent. */
 #define MCP_AGENT_REPORTED_DENIALS 16u
 
 struct mcp_known_grant {
@@ -37,14 +37,15 @@ struct mcp_known_grant {
 
 TAILQ_HEAD(mcp_asks, mcp_ask);
 
-/* State for each certificate, token, or pair of them. It has one request to the cluster in flight at a time, so a busy
- * AI agent occupies one worker, and its concurrent calls create one access request. */
+/* The state of one AI agent, identified by its certificate, its token or both. Only one of its requests to the cluster
+ * is in flight at a time, so a busy AI agent occupies one worker, and its concurrent calls create one access
+ * request. */
 struct mcp_agent_state {
     struct mcp_agent who;
     LIST_ENTRY(mcp_agent_state) in_bucket;
     TAILQ_ENTRY(mcp_agent_state) in_idle; /* Linked while `n_asks` is 0. */
     uint32_t n_asks;
-    struct mcp_ask *turn; /* The ask that may query the cluster, or NULL. */
+    struct mcp_ask *turn; /* The one pending decision that may currently query the cluster, or NULL. */
     struct mcp_asks queue;
     /* The grants that the cluster has returned for a token. The guard does not know which grants belong to the token's
      * task. */
@@ -76,10 +77,10 @@ enum mcp_ask_state { ASK_NEW, ASK_QUEUED, ASK_ASKING, ASK_WAITING, ASK_SPENDING,
 
 enum mcp_ask_purpose { ASK_FOR_CALL, ASK_FOR_LIST, ASK_FOR_ADMISSION, ASK_FOR_RENEWAL };
 
-/* An entry of a list. */
+/* An entry in a server's list of tools, prompts or resources. */
 struct mcp_listed {
     json_t *entry;
-    char *resource; /* NULL if it cannot be called. */
+    char *resource; /* NULL if the entry cannot be called. */
     char action[LIMIT_ACTION + 1];
     enum lapse_availability availability; /* UNSPECIFIED if the cluster has not reported it. */
     bool needs_reason, needs_ticket;
@@ -90,18 +91,19 @@ struct mcp_ask {
     enum mcp_ask_purpose purpose;
     enum mcp_ask_state state;
     TAILQ_ENTRY(mcp_ask) entry; /* in `ready`, `waiting`, or its agent's queue */
-    _Atomic(bool) is_freed;     /* It was freed while it was NEW or on a worker. */
+    _Atomic(bool) is_freed;     /* mcp_ask_free was called while the ask was in ASK_NEW or on a worker. */
     struct mcp_agent agent;
-    struct mcp_agent_state *known; /* NULL until it is needed */
+    struct mcp_agent_state *known; /* The AI agent's cached state; NULL until it is needed. */
     int64_t began_us, wait_until_ms;
     bool requests;
     uint32_t duration_ms;
     void *arg;
 
-    /* One target of a call. The caller holds the first ask of the call, which is linked to the others. */
+    /* A call has one ask for each of its targets. The caller holds the first ask, which is linked to the others. */
     struct mcp_ask *first, *next;
     bool awaits_resume; /* In the first ask: the callback has reported MCP_UNLESS_UNKNOWN. */
-    bool is_offered;    /* The server offers the call's name, or that does not matter. */
+    /* The server offers the call's tool or prompt, or the decision does not depend on whether it does. */
+    bool is_offered;
     bool awaits_expiry; /* The worker has found only a grant that is about to expire. */
     struct lapse_guard_session *session, *token_session;
     mcp_answer_cb callback;
@@ -110,9 +112,9 @@ struct mcp_ask {
     struct mcp_target target;
     char reason[LIMIT_JUSTIFICATION + 1], ticket[LIMIT_TICKET + 1];
     struct mcp_known_grant grant;     /* The grant under which the call will run. */
-    char request[GRANT_ID_TEXT_SIZE]; /* The request that it waits for, or the one that was denied. */
+    char request[GRANT_ID_TEXT_SIZE]; /* The ID of the access request that the call waits for, or that was denied. */
     char refused_use_grant[GRANT_ID_TEXT_SIZE];
-    struct lapse_error refusal; /* Why the cluster refused that use, or an extension. */
+    struct lapse_error refusal; /* Why the cluster refused a use of `refused_use_grant`, or an extension. */
     struct mcp_uses *uses;
     bool is_last_use;
     char reported_denials[MCP_AGENT_REPORTED_DENIALS]
@@ -122,18 +124,19 @@ struct mcp_ask {
 
     /* The renewal of a permitted call's grant. */
     LIST_ENTRY(mcp_ask) in_running;
-    bool is_running;         /* It is linked by `in_running`. */
-    int64_t renew_at_ms;     /* By clock_boot_ms. It is INT64_MAX if the grant cannot be extended. */
+    bool is_running; /* The ask is linked into the list of running calls by `in_running`. */
+    /* When to check next whether the grant needs an extension, by clock_boot_ms; INT64_MAX if it cannot be extended. */
+    int64_t renew_at_ms;
     struct mcp_ask *renewal; /* The ask that is requesting an extension, or NULL. */
 
-    /* A list, or the items that an admission tests. */
+    /* The following members hold the list that mcp_access_list filters, or the items that mcp_access_admit tests. */
     void (*listed_callback)(void *arg);
     json_t *result, *entries;
     enum mcp_kind kind;
     struct mcp_listed *listed;
     size_t n_listed;
 
-    /* On a worker. */
+    /* The job that runs on a worker, and its deadline. */
     struct worker_job job;
     int64_t job_until_ms;
 };
@@ -180,13 +183,15 @@ void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format
     __attribute__((format(printf, 3, 4)));
 /* Like mcp_ask_refuse, for a verdict of the guard. */
 void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict);
-/* Runs on a worker. Sets either `grant`, which the guard then has in its cache, or an answer. The answer is "PENDING"
- * while an approver has to decide. Its outcome may be MCP_UNLESS_UNKNOWN. May set `awaits_expiry` instead. */
+/* Runs on a worker and finds or requests a grant. It sets one of these members:
+ * - `grant`, which the guard then has in its cache.
+ * - `answer`, which is "PENDING" while an approver has to decide. Its outcome may be MCP_UNLESS_UNKNOWN.
+ * - `awaits_expiry`. */
 void mcp_cluster_find_grant(struct mcp_ask *ask);
 /* Runs on a worker. Replaces `grant` with its extension, which the guard then has in its cache, or sets an answer. The
  * answer is "NO_GRANT" for a grant that no gateway has requested. */
 void mcp_cluster_extend(struct mcp_ask *ask);
-/* Runs on a worker. Sets an answer unless the AI agent has or may request one of the `listed` items. */
+/* Runs on a worker. Sets a refusal in `answer` unless the AI agent has or may request one of the `listed` items. */
 void mcp_cluster_admit(struct mcp_ask *ask);
 /* Runs on a worker and spends a use of `grant`. Sets `refused_use_grant` if the cluster refuses, and an answer for other
  * failures. */

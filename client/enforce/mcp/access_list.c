@@ -65,7 +65,7 @@ struct mcp_ask *mcp_access_list(struct mcp_access *access, const struct mcp_agen
         if (ask->entries == NULL && json_is_array(entries)) {
             ask->entries = entries;
             ask->kind = lists[i].kind;
-        } else { /* a second list would pass unfiltered */
+        } else { /* Only one list is filtered, so a second list would reach the AI agent unfiltered. */
             (void)json_object_del(result, lists[i].key);
         }
     }

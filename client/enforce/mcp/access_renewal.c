@@ -34,7 +34,7 @@ static void on_renewal(void *arg, const struct mcp_answer *answer)
     const char *verdict = answer->verdict == NULL ? "" : answer->verdict;
     ask->renew_at_ms = clock_boot_ms() + RENEWAL_RETRY_MS;
     if (answer->outcome == MCP_PERMITTED) {
-        /* The move also fails if the session has moved to the extension by itself. */
+        /* Ignore a failure, which also occurs if the guard has already moved the session to the extension. */
         (void)lapse_guard_session_move(ask->session, renewal->grant.id);
         ask->grant = renewal->grant;
     } else if (strcmp(verdict, "CLUSTER_TIMEOUT") != 0 && strcmp(verdict, "BUSY") != 0) {
@@ -47,7 +47,8 @@ static void on_renewal(void *arg, const struct mcp_answer *answer)
     ask->renewal = NULL;
 }
 
-/* The session of an AI agent without a token is not pinned, so it may have followed the extensions of other calls. */
+/* Finds the grant under which the call runs now. The session of an AI agent without a token is not pinned to a grant,
+ * so the guard may have moved it to an extension that another call requested. */
 static void find_current_grant(const struct mcp_ask *ask, struct mcp_known_grant *grant)
 {
     struct lapse_guard_query query = mcp_query_of(&ask->agent, ask->target.resource, ask->target.action);
@@ -66,7 +67,7 @@ static void check_deadline(struct mcp_ask *ask, int64_t now_ms)
         /* Recheck regularly, because the estimate of cluster time can change. */
         ask->renew_at_ms = now_ms + min_i64(left_ms - margin_ms, margin_ms / 2);
     } else if (left_ms == 0 || time_left_ms(ask->token_session) <= left_ms) {
-        ask->renew_at_ms = INT64_MAX; /* The call has lost access, or will lose it with its token. */
+        ask->renew_at_ms = INT64_MAX; /* The call has lost access, or will lose access when its token expires. */
     } else {
         ask->renewal = mcp_ask_new(ask->access, ASK_FOR_RENEWAL, &ask->agent, ask);
         ask->renewal->callback = on_renewal;

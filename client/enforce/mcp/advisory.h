@@ -1,16 +1,18 @@
-/* Determines whether an AI agent can bypass the gateway. If it can, the gateway is only advisory, and the evidence
- * records that. Each function returns the reason as a static string, or NULL if no bypass was found. */
+/* Determines whether an AI agent can bypass the gateway. If it can, the gateway's decisions are only advisory, which
+ * the record of each call states. Each function returns the reason as a static string, or NULL if no bypass was
+ * found. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_ADVISORY_H
 #define LAPSE_CLIENT_ENFORCE_MCP_ADVISORY_H
 
 #include "client/enforce/mcp/config.h"
 
-/* Checks a server that the gateway starts, for an AI agent that runs as `user` on this machine. */
+/* Checks whether an AI agent that runs as `user` on this machine can bypass the gateway to reach a server that the
+ * gateway starts. */
 const char *advisory_of_user(const struct mcp_config *config, uid_t user);
-/* Checks a server with a URL, based only on the settings. */
+/* Checks whether the settings let an AI agent bypass the gateway to reach a server with a URL. */
 const char *advisory_of_settings(const struct mcp_config *config);
 
-/* Periodically tests whether a server with a URL responds without the secret. */
+/* Periodically tests whether a server with a URL accepts requests without the gateway's secret. */
 struct advisory_probe;
 /* Starts probing, and keeps the current result in `*found`. Borrows all three arguments. */
 struct advisory_probe *advisory_probe_new(uv_loop_t *loop, const struct mcp_config *config, const char **found);

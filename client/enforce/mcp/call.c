@@ -196,7 +196,7 @@ static void on_answer(void *arg, const struct mcp_answer *answer)
         refuse_call(call, answer->text);
     else if (mcp_ask_may_pass(call->ask))
         send_request(call);
-    /* Otherwise the guard's termination callback is pending and will supply the reason. */
+    /* If the call has already lost access, the guard's termination callback is pending and will supply the reason. */
 }
 
 static void on_admission(void *arg, const struct mcp_answer *answer)
@@ -229,9 +229,9 @@ static void request_access(struct mcp_call *call)
     call->ask = mcp_access_ask(call->session->core->options.access, &question, on_answer, call);
 }
 
-/* Finds the call that this message continues. In the new version, a server requests input or a header in its response,
- * and the client then calls again. That counts as one call and one use, so the retry runs under the permit of the first
- * round. */
+/* Finds the call that this message continues. From MCP_VERSION_NEW on, a server requests input or a header in its
+ * response, and the client then calls again. Both rounds count as one call and one use of the grant, so the retry runs
+ * under the permit of the first round. */
 static struct mcp_call *find_repeated(struct mcp_session *session, const struct mcp_agent *agent,
                                       const struct mcp_message *message)
 {
@@ -306,7 +306,8 @@ static struct mcp_dispatch_result handle_request(struct mcp_session *session, co
                                            "progress at the gateway. Retry after some have finished.")};
     }
     if (repeats) {
-        json_t *checked = json_object_get(call->request.params, "arguments"); /* These lack the AI agent's reason. */
+        /* Forward the checked arguments, from which the AI agent's reason has been removed. */
+        json_t *checked = json_object_get(call->request.params, "arguments");
         if (checked != NULL)
             CHECK(json_object_set(message->params, "arguments", checked) == 0);
         (void)json_object_del(json_object_get(message->params, "_meta"), MCP_REASON_META);
@@ -347,7 +348,8 @@ static void handle_cancellation(struct mcp_session *session, const struct mcp_me
     mcp_call_cancel(call, false);
 }
 
-/* A response lets a tool continue, so it is forwarded only while the call that caused the request has access. */
+/* Handles the AI agent's response to a request from the server. The response lets a tool continue, so it is forwarded
+ * only while the call that caused the request has access. */
 static void handle_response(struct mcp_session *session, const struct mcp_message *message)
 {
     for (uint32_t i = 0; i < session->n_questions; i++) {
@@ -394,7 +396,8 @@ struct mcp_dispatch_result mcp_session_dispatch(struct mcp_session *session, con
     } else if (message->form == MCP_REQUEST) {
         return handle_request(session, &session->agent, message, route);
     } else if (!session->initialized) {
-        /* Forward notifications/initialized without its params. Forward it only once, because no limit counts it. */
+        /* Forward notifications/initialized without its params. Forward it only once, because no limit applies to
+         * notifications. */
         session->initialized = true;
         json_t *bare = json_pack("{s:s, s:s}", "jsonrpc", "2.0", "method", message->method);
         mcp_session_send(session, NULL, bare);

@@ -42,7 +42,7 @@ struct mcp_source {
  * a flag that is invalid or, without a file, missing. */
 lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config *config,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Like settings_take_live. */
+/* Applies the settings of `fresh` that can change without a restart (see settings_take_live). */
 void mcp_config_apply_live(struct mcp_config *config, const struct mcp_config *fresh, struct buf *changed,
                            struct buf *held);
 

@@ -26,9 +26,9 @@ struct mcp_call;
 
 /* A `route` is the front end's handle for a path back to the AI agent: one HTTP request, or standard output. */
 struct mcp_front_ops {
-    /* Sends a borrowed message to the AI agent. `route` is the route of its call, or NULL if it belongs to the session.
-     * `last` marks the call's response, after which the core no longer uses the route. A front end drops a message that
-     * it cannot deliver. */
+    /* Sends a borrowed message to the AI agent. `route` is the front end's handle for the message's call, or NULL if
+     * the message belongs to the session. `last` marks the call's response, after which the core no longer uses the
+     * route. A front end drops a message that it cannot deliver. */
     void (*send)(void *owner, void *route, const json_t *message, bool last);
     /* The AI agent has cancelled this route's call, which gets no response. The core no longer uses the route. */
     void (*dismiss)(void *owner, void *route);
@@ -64,24 +64,28 @@ void mcp_call_abandon(struct mcp_call *call);
 struct mcp_server_ops {
     /* Called before the session's first message. It cannot fail. Report a failure later with mcp_server_gone. */
     void *(*open)(void *server, struct mcp_session *session);
-    /* Sends a borrowed message to the server. `call` is the call of a request, or NULL for a notification or a
-     * response. If a request cannot be written immediately, check mcp_call_may_pass before writing its last byte. */
+    /* Sends a borrowed message to the server. `call` is set for a request, and NULL for a notification or a response.
+     * If a request cannot be written immediately, check mcp_call_may_pass before writing its last byte. */
     void (*send)(void *link, struct mcp_call *call, const json_t *message);
     /* Requests that the server stop a call, in the transport's way (see mcp_call_cancellation). If `enforce` is false,
      * the AI agent has cancelled the call, and a second stop with `enforce` may follow. If it is true, the call has
      * lost access or the session is closed. Unless the result arrives first, call mcp_server_stopped or
      * mcp_server_stalled within LIMIT_MCP_STOP_MS or LIMIT_MCP_STOP_UNREAD_MS. */
     void (*stop)(void *link, struct mcp_call *call, bool enforce);
-    /* The core releases a call that was sent. It may do so from within mcp_server_message, _stopped and _gone. */
+    /* Called when the core releases a call that was sent. The core may call it from within mcp_server_message, _stopped
+     * and _gone. */
     void (*forget)(void *link, struct mcp_call *call);
     /* The session is closed and all its calls are released. Close the link, and stop using the session. Always called
      * from the loop, never from within an mcp_server_ function. */
     void (*close)(void *link);
-    /* Sets whether the AI agent listens for messages that belong to no call. NULL if they arrive regardless. */
+    /* Sets whether the AI agent listens for messages that belong to no call. NULL if the server sends these messages in
+     * any case. */
     void (*listen)(void *link, bool listens);
-    /* This back end can reliably terminate a call. The core therefore tracks a cancelled call until it loses access. */
+    /* The back end can reliably terminate a call. The core therefore keeps tracking a cancelled call, and has it
+     * terminated if it loses access. */
     bool kills;
-    /* A session's first request starts a process. The core sends it only for an AI agent with some access. */
+    /* A session's first request starts a server process. The core therefore sends that request only if the AI agent has
+     * or may request a grant on this server. */
     bool starts_processes;
 };
 
@@ -122,7 +126,7 @@ enum mcp_presence {
 enum mcp_presence mcp_session_presence(const struct mcp_session *session);
 /* Returns the subject of the session's AI agent. */
 const char *mcp_session_subject(const struct mcp_session *session);
-/* Returns the old protocol version that `initialize` negotiated, as a static string, or NULL. */
+/* Returns the protocol version that `initialize` negotiated, as a static string, or NULL. */
 const char *mcp_session_version(const struct mcp_session *session);
 /* Records how many bytes of this call's incomplete response the back end buffers. Returns false if that exceeds the AI
  * agent's limit. */
@@ -137,7 +141,7 @@ struct mcp_core_options {
     struct mcp_access *access;
     const struct mcp_server_ops *server_ops;
     void *server;
-    /* Points to the reason why all AI agents can currently bypass the gateway, or to NULL. */
+    /* Points to a string that explains how any AI agent can currently bypass the gateway, or to NULL. */
     const char *const *advisory;
     uint32_t calls_per_agent, sessions_per_agent;
 };

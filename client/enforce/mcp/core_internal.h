@@ -26,23 +26,25 @@ struct mcp_call {
     struct mcp_session *session;
     TAILQ_ENTRY(mcp_call) in_session;
     LIST_ENTRY(mcp_call) in_bucket;
-    uintptr_t serial;  /* Its handle at the guard, whose callback may arrive after the call is freed. */
-    json_int_t number; /* Its request ID and progress token on the server. */
+    /* Identifies the call in the guard's sessions. It replaces a pointer, because the guard's callback may arrive after
+     * the call is freed. */
+    uintptr_t serial;
+    json_int_t number; /* The call's request ID and progress token on the server. */
     enum call_state state;
-    int64_t since_ms; /* When it entered this state. */
+    int64_t since_ms; /* When the call entered its current state. */
     struct mcp_agent agent;
-    struct mcp_message request; /* As it is sent to the server, except that `id` is the AI agent's. */
-    json_t *progress_token;     /* The AI agent's token, or NULL if it requested no progress. */
-    json_t *arguments;          /* As received, to recognize a retry. */
+    struct mcp_message request; /* The request as it is sent to the server, except that `id` is the AI agent's. */
+    json_t *progress_token;     /* The AI agent's progress token, or NULL if it requested no progress notifications. */
+    json_t *arguments;          /* The arguments as they were received, by which a retry is recognized. */
     json_t *list;               /* LISTING: the server's response */
     uint32_t rounds;
     size_t held;
     void *route;
-    bool awaited;      /* The front end is waiting for its response. */
-    bool sent;         /* The back end tracks it. */
-    bool access_ended; /* A revocation may be waiting for its outcome. */
+    bool awaited;      /* The front end is waiting for the call's response. */
+    bool sent;         /* The call was passed to the back end, which still tracks it. */
+    bool access_ended; /* The call has lost access, so a revocation may be waiting for its outcome. */
     struct mcp_ask *ask;
-    bool has_permit; /* `ask` holds guard sessions. False if it needs none or has none yet. */
+    bool has_permit; /* `ask` holds guard sessions. False if the call needs no grant or is not permitted yet. */
     /* If the gateway has sent this request to look up a name (offered.c): the serial of the call that waits for the
      * result, and the page's number. */
     uintptr_t lookup_for;
@@ -52,9 +54,9 @@ struct mcp_call {
 
 /* A request from the server to which the AI agent has not responded. */
 struct question {
-    json_int_t number; /* Its ID as sent to the AI agent. */
-    json_t *id;        /* The server's ID for it. */
-    uintptr_t call;    /* Serial of the call that it belongs to, or 0. */
+    json_int_t number; /* The request's ID as sent to the AI agent. */
+    json_t *id;        /* The server's own ID for the request. */
+    uintptr_t call;    /* Serial of the call that caused the request, or 0. */
 };
 
 /* The combined usage of one subject's sessions. */
@@ -76,11 +78,11 @@ struct mcp_session {
     void *link;
     bool linked; /* The back end has opened `link`, and not closed it. */
     bool gone;
-    bool is_admitted; /* Its AI agent has, or may request, a grant on this server. */
+    bool is_admitted; /* The session's AI agent has, or may request, a grant on this server. */
     enum mcp_presence presence;
     bool initialized; /* notifications/initialized has been sent to the server. */
-    /* A call that has lost access may still be running in this session. Server messages outside any call could come
-     * from it. */
+    /* A call that has lost access may still be running in this session. Any server message that names no call could be
+     * output of that call. */
     bool may_have_stale_call;
     const char *version;
     TAILQ_HEAD(, mcp_call) calls; /* the newest first */
@@ -117,7 +119,8 @@ void mcp_session_send(struct mcp_session *session, struct mcp_call *call, const 
 
 /* ---- call.c */
 
-/* Sends a request of the gateway itself, whose response no AI agent receives. Returns NULL if a limit is reached. */
+/* Sends a request that the gateway itself has created. No AI agent receives the response. Returns NULL if a limit is
+ * reached. */
 struct mcp_call *mcp_call_send_own(struct mcp_session *session, const struct mcp_agent *agent,
                                    const struct mcp_message *message);
 void mcp_call_set_state(struct mcp_call *call, enum call_state state);

@@ -204,8 +204,8 @@ static bool forward_message(struct mcp_session *session, struct mcp_call *call, 
 void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text)
 {
     json_t *message = mcp_message_read(text), *id = json_object_get(message, "id");
-    if (json_is_object(id) ||
-        json_is_array(id)) { /* A refusal would echo the ID, which JSON-RPC does not allow to be structured. */
+    /* Drop a request whose ID is an object or an array. A refusal would echo that ID, which JSON-RPC does not allow. */
+    if (json_is_object(id) || json_is_array(id)) {
         session->core->messages_dropped++;
     } else if (json_is_string(json_object_get(message, "method"))) {
         if (!forward_message(session, call, message)) {

@@ -25,12 +25,14 @@
 #include "client/enforce/common/location.h"
 #include "client/enforce/common/own_directory.h"
 
-/* The guard reports a call as failed if its outcome takes longer than this. */
+/* The guard reports a call as failed if its termination is not confirmed within this time. */
 #define SESSION_END_MS (LIMIT_MCP_STOP_MS + 1500)
 #define SESSION_END_HTTP_MS (LIMIT_MCP_STOP_UNREAD_MS + 1500)
-/* A client sends its first message immediately, and times out after a minute. */
+/* Maximum wait for the guard to become ready. An MCP client sends its first message immediately, and times out after a
+ * minute. */
 #define READY_MS 20000
-/* A scan that takes this many attempts logs the obstacles. Keepers normally exit earlier. */
+/* After this many attempts, a scan logs the server processes that it is waiting for. Their supervisors normally exit
+ * earlier. */
 #define SCAN_WARNING_ATTEMPT 5
 
 struct gateway {
@@ -46,9 +48,9 @@ struct gateway {
     struct stdio_front *stdio_front;
     struct mcp_agent agent;        /* The AI agent on standard input. */
     struct advisory_probe *probe;  /* Set for a server with a URL. */
-    const char *advisory;          /* The probe's result. */
+    const char *advisory;          /* The result of `probe`: how an AI agent can bypass the gateway, or NULL. */
     struct server_records records; /* Records of the servers that the gateway starts. */
-    struct server_user user;       /* The user of those servers. */
+    struct server_user user;       /* The operating system user of the servers that the gateway starts. */
     _Atomic(bool) is_scan_requested;
     uint32_t scan_attempts;
     enum { SERVING, DRAINING, STOPPING } phase;
@@ -175,8 +177,8 @@ static void on_renewed(struct point *point)
 
 /* --- Startup ------------------------------------------------------------------------------------------------------ */
 
-/* Each client starts its own gateway from the same settings. This appends the first free instance number to the point's
- * ID. It reserves the number with an abstract socket, which the kernel releases when the process exits. */
+/* Appends the first free instance number to the point's ID, because each MCP client starts its own gateway from the
+ * same settings. The number is reserved with an abstract socket, which the kernel releases when the process exits. */
 static lapse_result reserve_instance_number(struct point_config *config, struct lapse_error *error)
 {
     const size_t id_len = strnlen(config->id, sizeof config->id - sizeof "-256"),
@@ -210,7 +212,8 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
         result = stdio_front_agent(gateway->config, &gateway->agent, error);
     if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
         result = reserve_instance_number(&gateway->config->point, error);
-    /* No scan can find the calls at a URL, or the processes of a server without a record. */
+    /* A later gateway can scan only for server processes that have a record in the state directory. It cannot find
+     * calls on a server with a URL. */
     const char *directory = has_url ? "" : gateway->config->point.state_directory;
     const bool can_scan = directory[0] != '\0';
     char location[POINT_LOCATION_SIZE] = "";

@@ -105,7 +105,7 @@ static int on_begin(http_parser *parser)
     buf_clear(&connection->target);
     connection->too_long = false;
     connection->since_ms = clock_boot_ms();
-    /* A client that keeps sending requests without reading would accumulate responses. */
+    /* Disconnect a client that keeps sending requests without reading, because its responses would accumulate. */
     return connection->state == HTTP_READING && stream_pending(connection->stream) <= LIMIT_STREAM_LOW_WATER ? 0 : -1;
 }
 

@@ -27,7 +27,7 @@
 #include "net/tls/tls.h"
 
 #define ID_BYTES 16
-/* Proxies and clients close an idle connection after a minute. */
+/* Interval between keepalives, because proxies and clients close an idle connection after a minute. */
 #define KEEP_ALIVE_MS 15000
 /* Time that a client has to read its final response. */
 #define FINAL_RESPONSE_MS 3000
@@ -39,12 +39,12 @@ struct conversation {
     TAILQ_ENTRY(conversation) entry;
     struct mcp_session *session;
     struct mcp_agent agent;
-    char id[2 * ID_BYTES + 1]; /* "" if it has none. */
-    bool is_new;               /* It uses the new protocol version. */
-    bool over;                 /* Lookups no longer find it, and the next tick closes it. */
+    char id[2 * ID_BYTES + 1]; /* The MCP session ID, or "" if the conversation has none. */
+    bool is_new;               /* The conversation uses MCP_VERSION_NEW. */
+    bool over;                 /* Lookups no longer find the conversation, and the next tick closes it. */
     int64_t used_ms;
     uint32_t n_waiting;
-    struct client *listener; /* The client with its GET stream. */
+    struct client *listener; /* The client that holds the conversation's GET stream. */
 };
 
 struct tenant {
@@ -62,13 +62,13 @@ struct client {
     struct tenant *tenant; /* NULL until the client is authenticated. */
     TAILQ_ENTRY(client) in_front, in_tenant, in_pending;
     bool is_pending;
-    const char *advisory; /* as in mcp_agent */
-    uint32_t verified;    /* The `identity_number` under which its certificate was verified. */
+    const char *advisory; /* How the client can bypass the gateway, as in struct mcp_agent. */
+    uint32_t verified;    /* The value of `identity_number` when the client's certificate was last verified. */
     /* State of the request that is being read or served. */
     struct mcp_agent agent;
     lapse_result admitted;
     struct lapse_error why;
-    struct conversation *conversation; /* Set while it waits or listens. */
+    struct conversation *conversation; /* Set while the client waits for a response or holds a GET stream. */
     struct mcp_call *call;
     bool is_handshake, accepts_events, is_subscription;
 };
@@ -130,7 +130,7 @@ static void refuse_request(struct client *client, unsigned status, const char *t
     refuse_with(client, status, mcp_error_new(NULL, MCP_REFUSED, "%s", text));
 }
 
-/* Detaches the client from its conversation, so that it neither waits nor listens. */
+/* Detaches the client from its conversation, so that it neither waits for a response nor holds the GET stream. */
 static void detach_client(struct client *client)
 {
     struct conversation *conversation = client->conversation;
@@ -161,8 +161,8 @@ static void on_send(void *owner, void *route, const json_t *message, bool last)
     struct conversation *conversation = owner;
     struct client *client = route != NULL ? route : conversation->listener;
     char headers[64] = "";
-    /* The response to `initialize` is plain JSON, because only the result shows whether its head must name a
-     * session. */
+    /* The response to `initialize` is plain JSON and never an event stream, because only the result determines whether
+     * the HTTP headers must contain a session ID. */
     if (client == NULL || (!last && (client->is_handshake || !client->accepts_events)))
         return;
     json_t *error = json_object_get(message, "error");
@@ -203,8 +203,8 @@ static void conversation_close(struct conversation *conversation)
     free(conversation);
 }
 
-/* Returns NULL if there are too many conversations. Official clients never close their sessions, so an idle one is
- * evicted. */
+/* Opens a session of the core, or returns NULL if there are too many. The official MCP clients never close their
+ * sessions, so an idle session is evicted at the limit. */
 static struct conversation *conversation_open(struct client *client, bool is_new, bool named)
 {
     static const struct mcp_front_ops ops = {.send = on_send, .dismiss = on_dismiss, .gone = on_gone};
@@ -231,8 +231,8 @@ static struct conversation *conversation_open(struct client *client, bool is_new
     return created;
 }
 
-/* Searches only the conversations of this subject and token. A user who requested a grant for another subject has its
- * token, and must not access what that subject does with a certificate. */
+/* Searches only the conversations that have both this subject and this token. A user who requested a grant for another
+ * subject has the grant's token, and must not access the conversations that the subject opened with a certificate. */
 static struct conversation *conversation_find(struct client *client, const char *id, bool is_new)
 {
     struct tenant *tenant = client->tenant;
@@ -283,8 +283,8 @@ static bool join_tenant(struct client *client)
         TAILQ_INIT(&tenant->conversations);
         LIST_INSERT_HEAD(&front->tenants, tenant, entry);
     }
-    /* Allow one for each call and each session's stream, and as many again for cancellations and idle pooled
-     * connections. */
+    /* Allow one connection for each call and each session's stream, and the same number again for cancellations and
+     * idle pooled connections. */
     if (tenant->n_clients >= 2 * (front->config->calls_max + front->config->sessions_max))
         return false;
     if (client->is_pending && front->tls != NULL)
@@ -318,7 +318,8 @@ static lapse_result identify_agent(struct client *client, struct lapse_error *er
         memcpy(agent->key_sha256, peer->key_sha256, SHA256_BYTES);
         agent->login_signer = peer->login_signer;
     }
-    /* If the gateway starts the server, the AI agent's local user matters. Look it up once per connection. */
+    /* If the gateway starts the server, the AI agent's local user determines whether it can bypass the gateway. Look
+     * the user up once per connection. */
     uid_t user;
     if (client->is_pending && client->front->config->url[0] == '\0' &&
         peer_user_find((client->front->tls != NULL ? tls_stream_socket : tcp_stream_socket)(client->http.stream),
@@ -384,7 +385,8 @@ static void on_head(struct http_connection *http)
 {
     struct client *client = CONTAINER_OF(http, struct client, http);
     client->admitted = admit_request(client, &client->why);
-    /* Otherwise a client with an invalid token could keep occupying its subject's connections. */
+    /* Close the connection after a rejected request. Otherwise a client with an invalid token could keep occupying its
+     * subject's connections. */
     http->keep_alive = http->keep_alive && lapse_is_ok(client->admitted);
 }
 
@@ -425,7 +427,8 @@ static json_t *build_headers(const struct http_connection *http, struct mcp_mess
     char *encoded = header_value_encode(message->name);
     CHECK(json_object_set_new(message->headers, "mcp-name", json_string(encoded)) == 0);
     free(encoded);
-    /* Only the server knows which arguments these headers mirror, and this version requires it to compare them. */
+    /* Forward the Mcp-Param- headers unchecked. Only the server's tool definition says which arguments they mirror, and
+     * this protocol version requires the server to compare them. */
     json_object_foreach (http->headers, key, value)
         if (strncmp(key, "mcp-param-", 10) == 0)
             CHECK(json_object_set(message->headers, key, value) == 0);
@@ -448,7 +451,8 @@ static void handle_message(struct client *client, const struct mcp_message *mess
     } else if (id != NULL && conversation == NULL) {
         refuse_request(client, 404, "session not found; start a new one with \"initialize\"");
     } else if (!asks && id == NULL) {
-        /* Without a session, an ID could belong to any client of this AI agent. Servers ignore such messages too. */
+        /* Ignore the message, because without a session the request ID in it could belong to any client of this AI
+         * agent. Servers ignore these messages too. */
         http_respond(&client->http, 202, "", NULL, slice_of(NULL, 0));
     } else if (conversation == NULL &&
                (conversation = conversation_open(client, is_new, client->is_handshake)) == NULL) {
@@ -570,7 +574,7 @@ static bool on_accept(void *arg, struct stream *stream)
     struct http_front *front = arg;
     if (front->n_clients >= LIMIT_MCP_CONNECTIONS + LIMIT_MCP_PENDING_CONNECTIONS)
         return false;
-    /* With TLS, the listener evicts connections, fairly across networks. */
+    /* With TLS, the listener itself evicts unauthenticated connections, fairly across networks. */
     if (front->tls == NULL && front->n_pending >= LIMIT_MCP_PENDING_CONNECTIONS) {
         struct client *oldest = TAILQ_FIRST(&front->pending);
         leave_lists(oldest);
@@ -602,7 +606,7 @@ static void check_conversation(struct conversation *conversation, int64_t now_ms
     lapse_result known = mcp_access_identify(conversation->tenant->front->access, &conversation->agent, &error);
     if (!lapse_is_ok(known) && conversation->listener != NULL)
         dismiss_route(conversation->listener);
-    /* Waiting calls first get their responses from the core. */
+    /* Close a conversation only after the core has responded to its waiting calls. */
     if (conversation->n_waiting == 0 &&
         (conversation->over || known.code == LAPSE_UNAUTHENTICATED ||
          (conversation->listener == NULL && now_ms - conversation->used_ms > LIMIT_MCP_SESSION_IDLE_MS)))

@@ -32,7 +32,7 @@
 #define STOP_MS (LIMIT_MCP_STOP_MS * 2 / 3)
 #define CANCEL_RETRY_MS 500
 #define CONNECT_MS 5000
-/* Timeout of a message that has no response. */
+/* Timeout for sending a message that has no JSON-RPC response, such as a notification. */
 #define NOTE_MS 10000
 /* Interval between attempts to open a session's stream. */
 #define LISTEN_RETRY_MS 2000
@@ -50,26 +50,26 @@ struct transfer {
     struct link *link;
     TAILQ_ENTRY(transfer) entry;
     enum transfer_kind kind;
-    struct mcp_call *call;  /* NULL if it has none, or the core has released it. */
+    struct mcp_call *call;  /* NULL if the transfer has no call, or the core has released the call. */
     struct transfer *other; /* Links a call and its cancellation to each other. */
     CURL *easy;
     struct curl_slist *headers, *addresses;
     uv_timer_t timer;
     uint64_t start_ms, end_ms; /* Earliest start and deadline (0: none), by the loop's clock. */
-    uint64_t again_ms;         /* When to repeat its cancellation; 0 if not scheduled yet. */
+    uint64_t again_ms;         /* When to repeat the call's cancellation; 0 if not scheduled yet. */
     int fd;                    /* -1: not known */
     struct buf request, received;
     size_t sent;
     struct event_reader events;
     long status;   /* 0 until the response's head is complete. */
-    CURLcode code; /* once it is `done` */
+    CURLcode code; /* libcurl's result, valid once `done` is set. */
     bool in_session, started, done, is_stream;
     enum { STOP_NONE, STOP_WITHHELD, STOP_SHUT, STOP_SENT_EARLY, STOP_SENT_AGAIN, STOP_SENT } stop;
 };
 
 struct link {
     struct http_server *server;
-    struct mcp_session *session; /* NULL if closed. The link is then freed with its last transfer. */
+    struct mcp_session *session; /* NULL if the session is closed. The link is then freed with its last transfer. */
     char id[LIMIT_MCP_NAME + 1]; /* The server's session ID, or "". */
     const char *version;
     TAILQ_HEAD(, transfer) transfers;
@@ -303,7 +303,7 @@ static struct transfer *transfer_new(struct link *link, enum transfer_kind kind,
         SET(transfer, CURLOPT_CAPATH, NULL);
     }
     if (message != NULL) {
-        /* The message's weight guarantees that it fits. */
+        /* The message fits, because its estimated memory use (`weight`) has already been limited. */
         CHECK(lapse_is_ok(mcp_message_write(message, &transfer->request)));
         SET(transfer, CURLOPT_POST, 1L);
         SET(transfer, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)transfer->request.len);
@@ -389,9 +389,9 @@ static void report_loss(struct transfer *transfer)
 {
     char why[200];
     struct http_server *server = transfer->link->server;
-    /* A redirect or a 4xx status asserts that the server has done nothing, with exceptions. 303 follows a completed
-     * action. A proxy may return 408, 499, or any status after the gateway's half-close, while the tool behind it keeps
-     * running. */
+    /* A redirect or a 4xx status normally asserts that the server has not run the call. One exception is 303, which
+     * follows a completed action. A proxy may also return 408, 499, or any status after the gateway's half-close, while
+     * the tool behind it keeps running. */
     const long status = transfer->stop == STOP_NONE ? transfer->status : 0;
     bool unsent =
         transfer->sent < transfer->request.len || (status > 299 && status < 499 && status != 303 && status != 408);
@@ -447,7 +447,8 @@ static void deliver_received(struct transfer *transfer)
     struct slice bytes = buf_slice(&transfer->received), data;
     if (transfer->call != NULL && transfer->status == 200) {
         link->server->has_logged_failure = false;
-        /* Only the response to `initialize` starts a session, and it is the only request without these headers. */
+        /* Only the response to `initialize` starts a session. `initialize` is the only request for which
+         * mcp_call_headers returns NULL. */
         if (link->id[0] == '\0' && mcp_call_headers(transfer->call) == NULL &&
             curl_easy_header(transfer->easy, "mcp-session-id", 0, CURLH_HEADER, -1, &named) == CURLHE_OK &&
             slice_is_text(slice_str(named->value), false))
@@ -481,8 +482,8 @@ static void continue_stopping(struct transfer *transfer, uint64_t now_ms)
     if (has_begun && (transfer->stop == STOP_SENT_EARLY || transfer->stop == STOP_SENT_AGAIN)) {
         send_cancellation(transfer);
     } else if (transfer->stop == STOP_SENT_EARLY && transfer->other == NULL) {
-        /* The server has accepted the cancellation but not responded to the call. It may use plain JSON, which starts
-         * only with the result. */
+        /* The server has accepted the cancellation but not responded to the call. The server may respond in plain JSON,
+         * in which case it sends nothing until the result is ready. */
         if (transfer->again_ms == 0)
             transfer->again_ms = now_ms + CANCEL_RETRY_MS;
         if (now_ms < transfer->again_ms)

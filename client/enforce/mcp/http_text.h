@@ -7,7 +7,7 @@
 /* Reads server-sent events (text/event-stream), and keeps only their data. */
 struct event_reader {
     struct buf data;   /* The event's data so far, followed by the incomplete line. */
-    size_t line;       /* Offset of that line. */
+    size_t line;       /* Offset of the incomplete line in `data`. */
     bool after_return; /* The last line ended with CR, so a following LF belongs to it. */
     bool complete;     /* `data` has been returned to the caller. */
 };

@@ -11,7 +11,7 @@
 #include "client/enforce/mcp/message.h"
 
 #define READ_BYTES (64u * 1024)
-/* A pipe holds no more than this, unless root has enlarged it. */
+/* Number of reads that empty a full pipe, unless root has enlarged the pipe. */
 #define DRAIN_READS 16
 
 struct outgoing {
@@ -22,7 +22,7 @@ struct outgoing {
 };
 
 struct lines {
-    uv_poll_t polls[2]; /* Indexed by STDIN_FILENO and STDOUT_FILENO, like the next two. */
+    uv_poll_t polls[2]; /* This member and the next two are indexed by STDIN_FILENO and STDOUT_FILENO. */
     int fds[2], flags[2];
     int n_polls;
     const struct lines_callbacks *callbacks;
@@ -154,7 +154,7 @@ bool lines_withdraw(struct lines *lines, void *tag)
     }
     if (message == NULL)
         return false;
-    /* Some servers accept a last line without its newline. */
+    /* A message that lacks only its newline counts as written, because some servers accept a last line without one. */
     const bool is_whole = message->written + 1 == message->text.len;
     if (message->written == 0) {
         drop_message(lines, message);
@@ -208,7 +208,8 @@ void lines_close(struct lines *lines)
     for (int i = 0; i < 2; i++) {
         if (i < lines->n_polls)
             uv_close((uv_handle_t *)&lines->polls[i], on_closed);
-        (void)fcntl(lines->fds[i], F_SETFL, lines->flags[i]); /* A shell may share a terminal with this process. */
+        /* Restore the descriptor's flags, because a shell may share the terminal with this process. */
+        (void)fcntl(lines->fds[i], F_SETFL, lines->flags[i]);
         (void)close(lines->fds[i]);
     }
     if (lines->n_polls == 0)

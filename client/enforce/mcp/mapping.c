@@ -306,7 +306,8 @@ static bool append_uri(struct mcp_target *target, struct slice uri)
     return rest.len == 0 || (rest.data[0] == '/' ? append_path(target, rest) : append_segment(target, rest, true));
 }
 
-/* Returns true if the resource of a tool with this name could also be that of a mapped tool with its suffix. */
+/* Returns true if the resource of a tool with this name could equal the resource of a tool that has a [tool NAME]
+ * section, including the segments from that tool's arguments. */
 static bool is_below_mapping(const struct mcp_mappings *mappings, struct slice name)
 {
     for (const struct mcp_mapping *each = mappings->items; each < mappings->items + mappings->n; each++) {

@@ -143,7 +143,8 @@ static json_t *parse_name(struct mcp_message *message, const struct method *meth
             return mcp_error_new(message->id, MCP_INVALID_PARAMS, "ref.type must be ref/prompt or ref/resource");
         foreign = foreign_member(named, by_uri ? " type uri " : " type name title ");
     }
-    /* In the new version, roots could arrive as such a response, even unrequested. See mcp_capabilities_trim. */
+    /* From MCP_VERSION_NEW on, a client could send roots in inputResponses, even if the server did not request them.
+     * See mcp_capabilities_trim. */
     json_t *is_response = json_object_get(message->params, "inputResponses");
     for (void *at = json_object_iter(is_response); at != NULL && foreign == NULL;
          at = json_object_iter_next(is_response, at))
@@ -223,7 +224,8 @@ static json_t *classify_message(struct mcp_message *message)
     return refusal;
 }
 
-/* Estimates a message's memory before parsing, because four megabytes of "[]," would need forty times as much. */
+/* Estimates a message's memory use before parsing, because four megabytes of "[]," would need forty times their
+ * size. */
 static size_t estimate_weight(struct slice text)
 {
     size_t values = 1;

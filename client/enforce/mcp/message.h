@@ -12,7 +12,7 @@
 
 /* The first version without `initialize` and sessions. Earlier versions are called old. */
 #define MCP_VERSION_NEW "2026-07-28"
-#define MCP_VERSION_OLD "2025-11-25" /* The last old version. */
+#define MCP_VERSION_OLD "2025-11-25" /* The last protocol version with `initialize` and sessions. */
 
 enum mcp_error_code {
     MCP_PARSE_ERROR = -32700,
@@ -29,7 +29,7 @@ enum mcp_form { MCP_REQUEST, MCP_NOTIFICATION, MCP_RESPONSE };
 
 /* How the gateway handles a method. */
 enum mcp_treatment {
-    MCP_UNKNOWN,   /* It could have an effect, so a request is refused and a notification is dropped. */
+    MCP_UNKNOWN,   /* An unknown method could have any effect, so a request is refused and a notification is dropped. */
     MCP_HANDSHAKE, /* initialize and server/discover. Unsupported capabilities are removed. */
     MCP_HARMLESS,  /* Forwarded. */
     MCP_LIST,      /* Forwarded. Its result is filtered to what the AI agent has or may request. */
@@ -46,7 +46,7 @@ struct mcp_message {
     const char *method;           /* NULL for a response */
     json_t *params;               /* an object, or NULL */
     const char *name;             /* MCP_GUARDED: the name of the tool or prompt, or the resource's URI */
-    const char *version;          /* From params._meta; NULL for an old version. */
+    const char *version;          /* The protocol version from params._meta; NULL before MCP_VERSION_NEW. */
     size_t weight;                /* Approximate memory use in bytes. */
     /* The headers for the server, by name. A front end with headers sets this, and the message owns it. */
     json_t *headers;
@@ -59,8 +59,8 @@ json_t *mcp_message_parse(struct slice text, struct mcp_message *message);
 /* Accepts a zeroed struct. */
 void mcp_message_free(struct mcp_message *message);
 
-/* Parses one message from a server, which is trusted more. The last of duplicate keys wins, and a lone surrogate
- * becomes U+FFFD. Returns NULL if it is not a JSON object. The caller frees the result. */
+/* Parses one message from a server, less strictly than an AI agent's message. The last of duplicate keys wins, and a
+ * lone surrogate becomes U+FFFD. Returns NULL if the message is not a JSON object. The caller frees the result. */
 json_t *mcp_message_read(struct slice text);
 
 /* Returns a static copy of `version` if the gateway supports it, and otherwise NULL. Accepts NULL. */

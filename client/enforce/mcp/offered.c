@@ -14,7 +14,7 @@ static bool is_tool_call(const struct mcp_call *call)
     return strcmp(call->request.method, "tools/call") == 0;
 }
 
-/* Returns the params of a list request. In the new version, each request must describe its client. */
+/* Returns the params of a list request. From MCP_VERSION_NEW on, each request must describe its client. */
 static json_t *list_params_new(const struct mcp_call *call, json_t *cursor)
 {
     static const char *const keys[] = {"io.modelcontextprotocol/protocolVersion", "io.modelcontextprotocol/clientInfo",
@@ -22,7 +22,8 @@ static json_t *list_params_new(const struct mcp_call *call, json_t *cursor)
     const json_t *given = json_object_get(call->request.params, "_meta");
     json_t *meta = call->request.version == NULL ? NULL : json_object();
     for (size_t i = 0; i < ARRAY_LEN(keys); i++)
-        (void)json_object_set(meta, keys[i], json_object_get(given, keys[i])); /* It ignores NULL. */
+        /* json_object_set ignores a NULL value. */
+        (void)json_object_set(meta, keys[i], json_object_get(given, keys[i]));
     return json_pack("{s:o*, s:O*}", "_meta", meta, "cursor", cursor);
 }
 

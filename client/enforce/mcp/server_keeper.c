@@ -60,8 +60,9 @@ static void on_supervisor_killed(void *arg)
     terminate_server(arg, 0);
 }
 
-/* Covers the case that both supervisors are killed at once. Only they hold this pipe. When its first end is closed, the
- * kernel sends SIGKILL to the owner of the other end, which is the process group that COMMAND will join. */
+/* Makes the kernel kill the server if both supervisor processes are killed at once. Only the supervisors hold this
+ * pipe. When its first end is closed, the kernel sends SIGKILL to the owner of the other end, which is the process
+ * group that COMMAND will join. */
 static bool kill_group_at_exit(void)
 {
     int ends[2];
@@ -83,7 +84,8 @@ int server_keeper_main(char *const *command)
     (void)close(SERVER_KEEPER_PAGE_FD);
     (void)close_range(SERVER_KEEPER_RECORD_FD + 1, ~0u, 0);
     (void)prctl(PR_SET_NAME, SERVER_KEEPER_NAME);
-    (void)prctl(PR_SET_DUMPABLE, 0); /* The server may run as the same user, and must not write to the page. */
+    /* The server may run as the same user, and must not write to the page that is shared with the gateway. */
+    (void)prctl(PR_SET_DUMPABLE, 0);
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     if (getppid() != job.page->gateway)
         return EXIT_FAILURE;

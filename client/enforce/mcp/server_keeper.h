@@ -25,9 +25,10 @@ struct server_keeper_page {
     bool has_user; /* COMMAND runs as `user`. */
     struct program_user user;
     _Atomic(pid_t) supervisor; /* 0 until the supervisor has started */
-    /* Deadline by clock_boot_ms, or 0 if no call is in progress. The supervisor checks it twice a second. */
+    /* The time, by clock_boot_ms, at which the supervisor terminates the server; 0 if no call is in progress. The
+     * supervisor checks it twice a second. */
     _Atomic(int64_t) until_ms;
-    _Atomic(bool) all_dead; /* Also true before COMMAND is started. */
+    _Atomic(bool) all_dead; /* All of the server's processes are dead, or COMMAND has not been started yet. */
 };
 
 /* The main function of a supervisor process. Returns COMMAND's exit code. */

@@ -21,7 +21,7 @@
 
 #define NAME_PREFIX "server-"
 
-/* The content of a filled file. Only processes on the same host read it, so it is stored as it is in memory. */
+/* The content of a server's record file. Only processes on the same host read the file, so it holds the raw struct. */
 struct record {
     char boot[CLOCK_BOOT_ID_SIZE];
     pid_t supervisors[2];
@@ -44,7 +44,7 @@ bool server_record_fill(int fd)
 
 void server_record_clear(int fd)
 {
-    (void)!ftruncate(fd, 0); /* after a failure the record stays filled, which is safe */
+    (void)!ftruncate(fd, 0); /* After a failure, the record still shows the server as possibly alive, which is safe. */
 }
 
 /* ---- In the gateway */
@@ -107,7 +107,8 @@ static const char *verify_record(int fd)
     const ssize_t len = read(fd, &record, sizeof record);
     record.boot[sizeof record.boot - 1] = record.cgroup[sizeof record.cgroup - 1] = '\0';
     if (has_supervisor) {
-        /* A supervisor whose gateway has exited has a pending SIGTERM. SIGCONT harms no other process with the same ID. */
+        /* Resume the supervisors in case they were stopped. A supervisor whose gateway has exited then handles its
+         * pending SIGTERM. SIGCONT does not harm another process that has reused the PID. */
         for (size_t i = 0; i < ARRAY_LEN(record.supervisors); i++)
             if (record.supervisors[i] > 1)
                 (void)kill(record.supervisors[i], SIGCONT);

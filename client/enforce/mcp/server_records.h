@@ -19,7 +19,7 @@
 
 struct server_records {
     const char *directory;                   /* "" if the gateway keeps no records */
-    char prefix[SERVER_RECORDS_PREFIX_SIZE]; /* of the names of this process's files */
+    char prefix[SERVER_RECORDS_PREFIX_SIZE]; /* The prefix of the names of this process's files. */
 };
 
 /* Borrows `directory`, which exists or is "". */

@@ -31,7 +31,7 @@ static void on_dismiss(void *owner, void *route)
     (void)owner, (void)route;
 }
 
-/* A server on standard input is restarted, so its sessions are never lost. */
+/* Does nothing. The gateway restarts a server on standard input, so sessions never lose their server. */
 static void on_gone(void *owner, const char *why)
 {
     (void)owner, (void)why;

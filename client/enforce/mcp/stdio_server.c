@@ -21,7 +21,8 @@
 #include "client/enforce/mcp/server_keeper.h"
 #include "client/lib/program/program.h"
 
-/* The core's IDs are positive, so this ID is free. */
+/* The ID of the `initialize` request that the gateway replays to a new process. The core's IDs are positive, so they
+ * cannot collide with it. */
 #define GREETING_ID 0
 #define CAPACITY_POLL_MS 20
 
@@ -31,15 +32,15 @@ struct request {
     TAILQ_ENTRY(request) entry;
     struct mcp_call *call;
     json_t *waiting;    /* The message, until it is written to a process. */
-    bool must_end;      /* The core is waiting for its outcome. */
-    const char *unsent; /* Why it will never be sent. The loop reports this to the core. */
+    bool must_end;      /* The core is waiting for the request to be terminated. */
+    const char *unsent; /* Why the request will never be sent. The loop reports this reason to the core. */
 };
 
 struct process {
     uv_process_t handle;
     struct stdio_server *server;
     struct link *link;
-    uint64_t number; /* The number of its record. */
+    uint64_t number; /* The number of the process's record (server_records.h). */
     struct server_keeper_page *page;
 };
 
@@ -52,9 +53,9 @@ struct link {
     struct lines *lines;
     const char *why;     /* KILLING: the reason, or NULL if the process exits by itself */
     json_t *greeting;    /* The AI agent's `initialize`, or NULL if it has sent none. */
-    json_t *initialized; /* Its notifications/initialized, or NULL. */
+    json_t *initialized; /* The AI agent's notifications/initialized, or NULL. */
     int64_t due_ms;      /* CANCELLING: the end of this state; KILLING: the next attempt */
-    int64_t used_ms;     /* When its last request finished. */
+    int64_t used_ms;     /* When the link's last request finished. */
     bool is_overdue;     /* KILLING: the processes did not exit in time */
     uv_timer_t timer;
     TAILQ_HEAD(, request) requests;
@@ -196,7 +197,8 @@ static void on_line(void *arg, struct slice line)
     json_decref(message);
 }
 
-/* The supervisor also holds the pipe, so it is exiting, unless a line was too long. */
+/* The supervisor also holds the server's output pipe, so the end of the output means that the supervisor is exiting,
+ * unless a line was too long. */
 static void on_end(void *arg, const char *why)
 {
     struct link *link = arg;
@@ -257,8 +259,8 @@ static bool evict_oldest(struct stdio_server *server, const char *subject, const
     return oldest != NULL;
 }
 
-/* Evicts idle processes so that the link can start one. Returns NULL if it can do so now, or when a process that is being
- * killed has exited. Otherwise returns the reason for the AI agent. */
+/* Evicts idle processes so that the session can start a process. Returns NULL if it can start now, or as soon as a
+ * process that is being killed has exited. Otherwise returns the reason, which is sent to the AI agent. */
 static const char *free_capacity(struct link *link)
 {
     struct stdio_server *server = link->server;
@@ -311,7 +313,7 @@ static bool start_process(struct link *link)
                                         {UV_INHERIT_FD, {.fd = STDERR_FILENO}},
                                         [SERVER_KEEPER_PAGE_FD] = {UV_INHERIT_FD, {.fd = memory}},
                                         [SERVER_KEEPER_RECORD_FD] = {UV_INHERIT_FD, {.fd = record}}};
-        /* Start it in its own session, so that the supervisor survives if the gateway's process group is killed. */
+        /* Start the supervisor in its own session, so that it survives if the gateway's process group is killed. */
         const uv_process_options_t options = {.exit_cb = on_exit_of_supervisor,
                                               .file = "/proc/self/exe",
                                               .args = server->arguments,

@@ -150,7 +150,8 @@ static lapse_result validate_text(enum pam_text kind, struct slice text, struct 
 {
     switch (kind) {
     case PAM_TEXT_SUBJECT: {
-        /* On a machine whose user names are NAME@DOMAIN, the PAM line must not add a domain. */
+        /* Reject a subject with two "@". On a machine whose user names are NAME@DOMAIN, the PAM line must not add a
+         * domain. */
         const uint8_t *at = text.len == 0 ? NULL : memchr(text.data, '@', text.len);
         if (at != NULL && memchr(at + 1, '@', (size_t)(text.data + text.len - at - 1)) != NULL)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,

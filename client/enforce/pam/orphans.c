@@ -55,8 +55,8 @@ static bool scan_children(uint64_t *dead)
     return is_alive;
 }
 
-/* A process that keeps forking can be missed, but leaves zombies. Two scans without a live child must therefore find
- * the same zombies. */
+/* A scan can miss a process that keeps forking, but that process leaves zombies. The result is therefore false only
+ * after two scans have found no live child and the same zombies. */
 bool orphans_live(void)
 {
     const struct timespec pause = {.tv_nsec = PAUSE_NS};

@@ -32,7 +32,8 @@
 
 /* State of one PAM transaction. */
 struct memory {
-    pid_t pid;        /* Detects the copy that a forked process inherits. */
+    /* The PID that created this state, which distinguishes it from the copy that a forked process inherits. */
+    pid_t pid;
     char grant[27];   /* The grant whose use the account check has counted, or "". */
     char session[33]; /* "" if no session is open. */
     bool has_cgroup;  /* The agent can find the session's processes without orphan adoption. */
@@ -250,8 +251,8 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
     return query_agent(pamh, &arguments, &question, pack_request(&question, "check")) ? PAM_SUCCESS : PAM_PERM_DENIED;
 }
 
-/* A subreaper would have to reap its orphans, which sshd and sudo do not do. Adoption therefore stays enabled only if
- * the agent has no other way to find the session's processes. */
+/* Opens the session. The process keeps adopting orphans only if the agent has no other way to find the session's
+ * processes, because a subreaper should reap its orphans, which sshd and sudo do not do. */
 EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;

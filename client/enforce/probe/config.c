@@ -136,8 +136,8 @@ static lapse_result validate_config(const char *file, const struct probe_config 
     return lapse_ok();
 }
 
-/* Returns true for the kinds that can present a certificate. Lapse sees none with the others, so a bound grant would
- * never apply. */
+/* Returns true for the kinds of target to which the prober can present a certificate. With the other kinds, Lapse sees
+ * no certificate, so a grant that is bound to one would never apply. */
 static bool presents_certificate(enum probe_kind kind)
 {
     return kind == PROBE_HTTP || kind == PROBE_POSTGRESQL || kind == PROBE_EXEC;

@@ -17,7 +17,7 @@ struct probe_bypass {
 
 struct probe_target {
     char name[LIMIT_POINT_ID + 1];
-    uint32_t line; /* Line of its first setting. */
+    uint32_t line; /* The line of the section's first setting in the file. */
     enum probe_kind kind;
     char resource[LIMIT_RESOURCE + 1], action[LIMIT_ACTION + 1];
     char address[AGENT_PATH_SIZE]; /* a URL, a conninfo, an option file with its group, or a program's arguments */

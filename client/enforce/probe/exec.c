@@ -21,7 +21,7 @@
 #define OUTPUT_MAX (64u * 1024)
 #define REPORTED_MAX 1000u /* Bytes of each output stream that are reported after an exit. */
 #define END_MS 1000        /* Time for a program to exit after its input is closed. */
-#define LINGER_MS 100      /* Time from its last output to its exit code. */
+#define LINGER_MS 100      /* Time to wait for the program's exit code after its last output. */
 
 extern char **environ;
 
@@ -34,11 +34,11 @@ static const char *const rejections[] = {"Permission denied (", "Connection refu
 struct visit {
     const struct probe_target *target;
     pid_t pid;
-    int files[3]; /* Its standard input, output and error. */
+    int files[3]; /* The pipes for the program's standard input, output and error. */
     struct buf output, errors;
     uint64_t id;
     uint32_t n_requests;
-    int code; /* Its exit code after it has exited, or -1. */
+    int code; /* The program's exit code after it has exited, or -1. */
 };
 
 /* ---- The program */

@@ -16,7 +16,8 @@
 #define HOUR_MS (3600ll * 1000)
 #define REPORT_TIMEOUT_MS 5000u
 
-/* A grant opens all targets of its resource, so they take turns in arrival order. A mutex could starve one of them. */
+/* A grant allows access to all targets of its resource, so these targets are probed one at a time, in arrival order. A
+ * mutex could starve one of them. */
 struct turn {
     uint64_t taken, done;
 };
@@ -177,7 +178,8 @@ static bool is_due(const struct watcher *watcher)
            (*watcher->hour.finding != '\0' && !watcher->has_reported_fault);
 }
 
-/* An interrupted round counts only in the report to the cluster, which must account for its grant. */
+/* An interrupted round is omitted from the metrics. It counts in the report to the cluster, which must account for
+ * every grant that the prober used. */
 static void *watch_target(void *arg)
 {
     struct watcher *watcher = arg;

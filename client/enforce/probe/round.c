@@ -9,8 +9,8 @@
 #include "client/enforce/common/point.h"
 #include "net/tls/tls.h"
 
-/* How long access lasts before it is revoked, and how long the denial is observed afterwards. Caches need time to fill
- * and to be hit. */
+/* How long access lasts before it is revoked, and how long the denial is observed afterwards. The delays give any cache
+ * in the target time to fill and to serve stale permits. */
 #define STAY_MS 500
 #define WATCH_MS 500
 /* A revocation waits up to 15 s for unresponsive points, and may wait for a new leader. */
@@ -37,19 +37,23 @@ struct round {
     char last[32];  /* The last grant that this round requested. */
     char subject[LIMIT_SUBJECT + 1];
     int64_t started_ms;  /* Activation of the last grant, by the cluster's clock. */
-    int64_t deadline_us; /* By the local clock. */
+    int64_t deadline_us; /* The grant's deadline, by the local clock. */
     pthread_mutex_t lock;
     struct ending ending; /* written by liblapse's thread, under `lock` */
     struct lapse_error
         aborted; /* The revocation's error while its barrier is queried. Only liblapse's thread uses it. */
-    struct visit *kept, *working;     /* `working` runs a statement. */
+    struct visit *kept, *working;     /* Two open connections. `working` runs a statement. */
     char message[PROBE_MESSAGE_SIZE]; /* The target's latest response, or the first inconclusive one. */
     bool stopped, has_fault;
-    bool is_unclear;    /* An attempt after the confirmation failed without a denial by Lapse. */
-    int64_t refused_us; /* Since when all attempts have been denied; 0 if the last was admitted. */
-    uint32_t n_late;    /* Attempts that started after the confirmation and were admitted. */
-    int64_t late_us;    /* How long after the confirmation the last of them started. */
-    int64_t closed_us;  /* Since when new connections have been denied, without a late admission; 0 if they are not. */
+    bool is_unclear; /* An attempt after the confirmed revocation or expiry failed, but not with a denial by Lapse. */
+    int64_t refused_us; /* The time since which all attempts have been denied; 0 if the last attempt was admitted. */
+    /* Number of attempts that were admitted although they started after the cluster had confirmed the revocation or
+     * expiry. */
+    uint32_t n_late;
+    int64_t late_us; /* Time from the cluster's confirmation to the start of the last wrongly admitted attempt. */
+    /* The time since which new connections have been denied and no attempt has been wrongly admitted; 0 if new
+     * connections are not denied. */
+    int64_t closed_us;
 };
 
 static bool pause_for(struct round *round, uint32_t ms)
@@ -130,7 +134,8 @@ static bool query_is_denied(struct round *round)
     return denied;
 }
 
-/* A database may admit a client by the roles that it was given, without a check. */
+/* Returns true if the target is a database, which may admit a client by the roles that it was given, without checking
+ * with Lapse. */
 static bool is_database(const struct round *round)
 {
     return round->kind->find_statement != NULL;
@@ -241,8 +246,9 @@ static bool has_other_grant(struct round *round)
     return true;
 }
 
-/* An earlier round may have been interrupted before its revocation reached all points. Once a newer grant's revocation
- * is enforced, the earlier one is too. A target that is still open then is open without a grant. */
+/* Returns true if the path admits the prober without a grant. An earlier round may have been interrupted before its
+ * revocation reached all points, so an admission counts only after the revocation of a newer grant has been enforced,
+ * which also enforces the earlier revocation. */
 static bool is_open_to_all(struct round *round, const char *way, const char *address, struct probe_response *answer)
 {
     struct lapse_error error;
@@ -322,8 +328,8 @@ static bool finds_statement(struct round *round, struct probe_response *answer)
     return answer->outcome == PROBE_ALLOWED;
 }
 
-/* Checks whether a statement of an earlier round still holds the lock. As in is_open_to_all, that counts only after a
- * confirmed revocation. */
+/* Checks whether a statement of an earlier round is still running, which its database lock shows. As in is_open_to_all,
+ * a running statement is a fault only after a confirmed revocation. */
 static bool check_leftover_statement(struct round *round)
 {
     struct lapse_error error;
@@ -349,8 +355,8 @@ static bool check_leftover_statement(struct round *round)
     return true;
 }
 
-/* Starts a statement that must be terminated with the access, and that the next round searches for. The search would
- * find nothing if statements cannot be started or seen, so this one must be seen now. */
+/* Starts a statement that must be terminated with the access, and that the next round searches for. Verifies that the
+ * statement is visible now, because an empty search would otherwise prove nothing. */
 static void begin_statement(struct round *round)
 {
     struct probe_response answer;
@@ -449,8 +455,8 @@ static bool is_denial_confirmed(const struct round *round, const struct ending *
 
 /* --- Access attempts ---------------------------------------------------------------------------------------------- */
 
-/* Returns how long after the confirmation an attempt started, which is not positive if access may still be allowed.
- * After a deadline, existing sessions get a grace period. */
+/* Returns the time from the cluster's confirmation to the start of an attempt. The result is zero or negative if the
+ * attempt may still be allowed. After a deadline, existing sessions get a grace period. */
 static int64_t lateness_us(struct round *round, bool is_new, int64_t began_us)
 {
     const struct ending seen = read_ending(round);
@@ -520,8 +526,8 @@ static void attempt_until(struct round *round, int64_t until_us)
     } while (left_us > 0 && pause_until(round, until_us));
 }
 
-/* After a violation, continues the attempts until they have been denied for WATCH_MS, but not beyond `until_us`. Returns
- * false if the target has not closed by then. */
+/* After a wrongly admitted attempt, continues the attempts until they have been denied for WATCH_MS, but not beyond
+ * `until_us`. Returns false if the target is not denying access by then. */
 static bool watch_until_closed(struct round *round, int64_t until_us)
 {
     while (round->n_late > 0 && (round->closed_us == 0 || clock_boot_us() - round->closed_us < WATCH_MS * 1000)) {

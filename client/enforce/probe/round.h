@@ -28,13 +28,17 @@ struct round_options {
 #define ROUND_FINDING_SIZE 512 /* The cluster's limit for a finding. */
 
 struct round_result {
-    uint32_t grants;              /* Grants used; more than one if a suspected fault had to be confirmed. */
-    bool ends_open;               /* ROUND_REVOCATION: the cluster confirmed that existing sessions were terminated */
-    bool unknown;                 /* The round was inconclusive. */
-    uint32_t broken;              /* Attempts that started after the confirmation and were admitted. */
-    bool bypass;                  /* An access path was open without a grant. */
-    bool left_behind;             /* A statement of an earlier round was still running. */
-    int64_t opened_us, closed_us; /* Time until access was allowed, and until it was denied; -1 if not measured. */
+    uint32_t grants; /* Grants used; more than one if a suspected fault had to be confirmed. */
+    bool ends_open;  /* ROUND_REVOCATION: the cluster confirmed that existing sessions were terminated */
+    bool unknown;    /* The round was inconclusive. */
+    /* Number of attempts that were admitted although they started after the cluster had confirmed the revocation or
+     * expiry. */
+    uint32_t broken;
+    bool bypass;      /* An access path was open without a grant. */
+    bool left_behind; /* A statement of an earlier round was still running. */
+    /* Time from the request until access was allowed, and from the revocation or deadline until it was denied; -1 if
+     * not measured. */
+    int64_t opened_us, closed_us;
     char finding[ROUND_FINDING_SIZE]; /* The first fault, the reason for an inconclusive result, or "". */
 };
 

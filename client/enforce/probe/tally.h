@@ -18,7 +18,9 @@ void probe_counters_write(const struct probe_config *config, const struct probe_
                           struct exposition *page);
 
 struct probe_hour {
-    uint32_t rounds; /* Each has its own grant. This includes the short ones that confirm a suspected fault. */
+    /* Number of rounds, each of which has its own grant. It includes the short rounds that confirm a suspected
+     * fault. */
+    uint32_t rounds;
     uint32_t unknown, broken, bypasses, left_behind;
     uint32_t opened_ms_max, revoked_ms_max, expired_ms_max;
     char finding[ROUND_FINDING_SIZE]; /* the latest fault */

@@ -437,7 +437,8 @@ static bool covers_unverified(const struct access *access, const struct server_a
         return false;
     if (at->is_ours)
         return is_terminating(access) && access->at.is_ours;
-    if (access->at.subject[0] == '\0') /* access_adopt will consider all of the account's exposed grants */
+    /* access_adopt will consider every grant of the account that an exposure names. */
+    if (access->at.subject[0] == '\0')
         return is_terminating(access) && access->session == NULL;
     return (access->phase == UNLISTED || (is_terminating(access) && access->at.is_ours)) &&
            strcmp(access->at.grant, at->grant) == 0 && strcmp(access->at.subject, at->subject) == 0;

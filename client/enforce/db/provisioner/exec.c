@@ -182,7 +182,7 @@ static lapse_result begin(struct server *server, const struct server_access *acc
     return run_verb(server, "begin", access, "", error);
 }
 
-/* A successful exit also asserts that the sessions are terminated. */
+/* By exiting with 0, the program also asserts that the account's sessions are terminated. */
 static lapse_result end(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
                         struct lapse_error *error)
 {

@@ -20,8 +20,10 @@
 #define TIMEOUT_S (LIMIT_PROVISIONER_STATEMENT_MS / 1000)
 
 #define PREPARED_MAX 64u
-#define PREPARED_US 100000 /* A transaction that stays prepared this long is not about to be committed. */
-#define RECENT_US 1000000  /* An older poll is no evidence about a transaction with the same name. */
+/* A transaction that stays prepared for at least this time is assumed not to be about to commit. */
+#define PREPARED_US 100000
+/* A poll that is older than this time is ignored, because a transaction's name may have been reused since. */
+#define RECENT_US 1000000
 
 struct prepared {
     char name[LIMIT_PROVISIONER_NAME + 1];
@@ -30,7 +32,7 @@ struct prepared {
 
 struct server {
     const struct provisioner_database *database;
-    const char *follows; /* Its address if it replicates the roles from another server, otherwise NULL. */
+    const char *follows; /* The server's address if it replicates the roles from another server, otherwise NULL. */
     MYSQL *connection;   /* NULL if not connected. */
     char identity[SERVER_IDENTITY_SIZE];
     /* Sorted IDs of the connections whose listed account has been verified since the last termination. */
@@ -196,17 +198,18 @@ static lapse_result find_hosts(struct server *server, const struct quoted *q, bo
 
 /* --- Activating the role at login --------------------------------------------------------------------------------- */
 
-/* The server activates only default roles, and the privilege to set those allows everything. This statement therefore
- * runs at every user's login, where an error would lock the user out. For other users it evaluates to "DO 0". It is
- * written in hexadecimal to be independent of the server's character set, and one person's part is parsed only for that
- * person. It also shows the next provisioner which roles this one has given. */
+/* The SQL in init_connect that activates an account's role at login. The server activates only default roles, and the
+ * privilege to set default roles allows everything. The statement runs at every user's login, where an error would lock
+ * the user out, so for other users it evaluates to "DO 0". It is written in hexadecimal to be independent of the
+ * server's character set, and one person's part is parsed only for that person. It also shows the next provisioner
+ * process which roles this process has given. */
 #define AT_LOGIN                                                                                                       \
     "/* lapse */ EXECUTE IMMEDIATE IF(USER() = CONCAT(X'%s', '@', SUBSTRING_INDEX(USER(), '@', -1)) AND @@sql_mode "   \
     "NOT LIKE '%%ORACLE%%', X'%s', X'444F2030');"
 #define SET_ROLE "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; SET ROLE %s; END"
 #define SET_ROLE_SIZE (sizeof SET_ROLE + 2 * LIMIT_PROVISIONER_NAME + 2)
 #define AT_LOGIN_SIZE (sizeof AT_LOGIN + 2 * LIMIT_PROVISIONER_NAME + 2 * SET_ROLE_SIZE)
-#define EXECUTES_BLOCKS 100602 /* Older servers accept only single statements in EXECUTE IMMEDIATE. */
+#define EXECUTES_BLOCKS 100602 /* Servers before this version accept only single statements in EXECUTE IMMEDIATE. */
 
 static void write_at_login(struct server *server, const char *account, const char *quoted_role, char out[AT_LOGIN_SIZE])
 {
@@ -218,8 +221,8 @@ static void write_at_login(struct server *server, const char *account, const cha
     (void)snprintf(out, AT_LOGIN_SIZE, AT_LOGIN, account_hex, what);
 }
 
-/* Adds or removes a line of init_connect, and preserves an administrator's statements after the provisioner's lines.
- * The newest line is the last of these. The SQL ends with a semicolon. */
+/* Adds or removes one of the provisioner's lines in init_connect. A new line goes after the provisioner's other lines,
+ * and an administrator's statements are preserved after all of them. The SQL ends with a semicolon. */
 #define SWITCH                                                                                                         \
     "SET @all = REPLACE(@@GLOBAL.init_connect, %s, ''); SET @theirs = SUBSTRING_INDEX(@all, 'X''444F2030'');', -1); "  \
     "SET GLOBAL init_connect = CONCAT(LEFT(@all, CHAR_LENGTH(@all) - CHAR_LENGTH(@theirs)), %s, @theirs); "
@@ -266,7 +269,8 @@ static lapse_result check_is_personal(struct server *server, const struct server
     else
         result = execute_format(server, &rows, error, OTHER_RIGHTS, q->account, q->account, q->account, q->account,
                                 q->account, q->account);
-    /* The provisioner lacks the privilege to check, which --check reports. */
+    /* The provisioner lacks the privilege to run this query. `lapse provisioner --check` reports the missing
+     * privilege. */
     if (result.code == LAPSE_FAILED_PRECONDITION)
         return lapse_ok();
     if (lapse_is_ok(result) && mysql_num_rows(rows) > 0)
@@ -508,7 +512,7 @@ static lapse_result find_other_servers(struct server *server, server_fault_cb ea
     return report_rows(rows, result, each, arg);
 }
 
-/* Returns when the transaction was first seen in an unbroken series of polls. */
+/* Returns when the prepared transaction was first seen, counting only consecutive polls that all listed it. */
 static int64_t prepared_since(const struct server *server, const char *name, int64_t now_us)
 {
     for (uint32_t i = 0; i < server->n_prepared && now_us - server->checked_us < RECENT_US; i++)
@@ -518,8 +522,8 @@ static int64_t prepared_since(const struct server *server, const char *name, int
 }
 
 /* Reports prepared (XA) transactions. They outlive their connection, and the server does not record their owner.
- * Applications commit theirs within milliseconds, so only those that persist are reported. Returns UNAVAILABLE while
- * that is undecided. */
+ * Applications commit their transactions within milliseconds, so only a transaction that stays prepared for PREPARED_US
+ * is reported. Returns UNAVAILABLE while a transaction is too new to decide. */
 static lapse_result find_prepared(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     struct prepared now[PREPARED_MAX];
@@ -646,8 +650,8 @@ static bool describe_server(const char *address, char description[SERVER_DESCRIP
 
 /* --- Listing roles ------------------------------------------------------------------------------------------------ */
 
-/* Lists the accounts that have the role without the admin option. init_connect shows whether the provisioner gave it,
- * but that is lost when the server restarts. */
+/* Lists the accounts that have the role without the admin option. init_connect shows whether the provisioner gave the
+ * role, but a server restart resets init_connect. */
 static lapse_result list_role(struct server *server, const char *role, server_access_cb each, void *arg,
                               struct lapse_error *error)
 {
@@ -737,7 +741,8 @@ static const struct {
     {"mysql.proc", " (db, name, type, definer, security_type)", "which routines run with a role's privileges"},
     {"performance_schema.threads", "", "which account is running a routine with its definer's privileges"},
 };
-#define REQUIRED_TABLES 2u /* The first two are required. Without the others, checks are less complete. */
+/* The first two entries of `readable_tables` are required. Without the other tables, the checks are less complete. */
+#define REQUIRED_TABLES 2u
 
 static lapse_result check_read_access(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {

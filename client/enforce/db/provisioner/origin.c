@@ -146,10 +146,11 @@ struct unverified_search {
     void *arg;
     lapse_result result;
     struct lapse_error *error;
-    bool is_widened; /* an absent instance may have used any grant */
+    bool is_widened; /* An exposure does not list its grants, so the earlier process may have used any grant. */
 };
 
-/* Visits the roles that an absent instance may have given for this grant. `id` "": the exposure does not name it. */
+/* Visits the roles that an earlier provisioner process may have given for this grant. `id` is "" if the exposure does
+ * not name the grant. */
 static void visit_roles_of(const struct unverified_search *search, const struct lapse_grant *grant, const char *id)
 {
     const struct provisioner_database *database = search->database;

@@ -7,7 +7,8 @@
 #include "client/enforce/db/provisioner/server.h"
 #include "proto/grant/grant.h"
 
-/* An ID that no grant has. The cluster widens the exposure of a session that names it. */
+/* An ID that no grant has. If a session names this ID, the cluster marks its exposure as widened, which means that the
+ * exposure may concern any grant. */
 #define ORIGIN_UNKNOWN_GRANT "7ZZZZZZZZZZZZZZZZZZZZZZZZZ"
 
 /* A lazily opened connection to the cluster. Set the first two members and zero the rest. */
@@ -22,13 +23,15 @@ struct origin {
 lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_database *database,
                                const struct server_access *found, bool *is_a_grant,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Calls `each` for the roles that an ended instance reported as not terminated in this database. Also calls it, without
- * `is_ours`, for each role that an ended instance may have given. Such a role has a subject, and a grant unless its
- * exposure is widened. A role can be repeated. Blocks and fails like origin_is_a_grant. */
+/* Calls `each` for the roles that an earlier provisioner process reported as not terminated in this database. Also
+ * calls `each`, without `is_ours`, for each role that an earlier process may have given. A role of the second kind has
+ * a subject, and it has a grant if the exposure lists its grants. The same role may be reported several times. Blocks
+ * and fails like origin_is_a_grant. */
 lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
                                     server_access_cb each, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
-/* Finds a widened exposure of this database whose grants the cluster may have dropped. Writes its ID, or 0 if there is
- * none. In that case, the preceding queries have missed no grant. Blocks and fails like origin_is_a_grant. */
+/* Finds an exposure of this database that does not list its grants (it is widened), and whose grants the cluster may
+ * have dropped. Writes the exposure's ID, or 0 if there is none. An ID of 0 means that the preceding queries have
+ * missed no grant. Blocks and fails like origin_is_a_grant. */
 lapse_result origin_find_incomplete_exposure(struct origin *origin, const struct provisioner_database *database,
                                              uint64_t *id, struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds the only grant of `subject` that this database's exposures name. Writes ORIGIN_UNKNOWN_GRANT if there is none, or

@@ -23,7 +23,8 @@
 #define LOCK_NOT_AVAILABLE "55P03" /* A lock was not acquired within LOCK_MS. */
 #define OUT_OF_MEMORY "53200"      /* Also reported when the lock table is full. */
 #define LOCK_MS 300u
-#define RESERVE_RETRY_MS 30000 /* Retry interval of the reserve connection. Connecting delays terminations. */
+/* Interval between attempts to open the reserve connection (see stand_by). Each attempt delays terminations. */
+#define RESERVE_RETRY_MS 30000
 
 struct faults {
     server_fault_cb each;
@@ -32,11 +33,13 @@ struct faults {
 
 struct server {
     const struct provisioner_database *database;
-    const char *follows; /* Its address if it replicates the roles from another server, otherwise NULL. */
+    const char *follows; /* The server's address if it replicates the roles from another server, otherwise NULL. */
     PGconn *connection;  /* NULL if not connected. */
     char identity[SERVER_IDENTITY_SIZE];
-    char state[6];          /* SQLSTATE of the last error. */
-    struct server *reserve; /* A second connection while any role is given, or NULL. See stand_by(). */
+    char state[6]; /* SQLSTATE of the last error. */
+    /* The reserve connection, which holds the locks that a termination needs while any role is given; or NULL. See
+     * stand_by(). */
+    struct server *reserve;
     int64_t reserve_due_ms;
 };
 
@@ -91,7 +94,7 @@ static lapse_result await_result(struct server *server, int sent, PGresult **out
         (void)snprintf(server->state, sizeof server->state, "%s", state == NULL ? "" : state);
         result = convert_error(LAPSE_FAILED_PRECONDITION, PQresultErrorMessage(answer), error);
         if (PQtransactionStatus(server->connection) != PQTRANS_IDLE)
-            disconnect_server(server); /* This rolls the transaction back. */
+            disconnect_server(server); /* Disconnecting rolls the transaction back. */
     }
     if (lapse_is_ok(result) && out != NULL)
         *out = answer;
@@ -179,8 +182,9 @@ static lapse_result execute_format(struct server *server, PGresult **rows, struc
 
 /* --- A connection that works when the lock table is full (client/enforce/db/postgres/pg_locks.h) ------------------ */
 
-/* Maintains the reserve connection. It cannot be the one that runs REVOKE, which has to commit. Terminations also work
- * without it, unless a user exhausts the lock table. */
+/* Maintains the reserve connection, whose open transaction holds the locks that a termination needs (pg_locks.h). It
+ * must be separate from the connection that runs REVOKE, which has to commit. Terminations also work without the
+ * reserve connection, unless a user exhausts the lock table. */
 static uint32_t stand_by(struct server *server, bool is_needed)
 {
     struct lapse_error ignored;
@@ -241,9 +245,9 @@ static lapse_result check_is_free(struct server *server, const struct server_acc
     return has_it ? server_refuse_role(access, error) : result;
 }
 
-/* An account may belong to an application, regardless of the grant's subject, if it has other privileges or is running
- * a statement without any. People still own the tables that they created earlier, so tables count only while the
- * account is connected. */
+/* Tests whether an account may belong to an application, regardless of the grant's subject. That is the case if the
+ * account has privileges from outside Lapse, or is running a statement although it has no privileges. People still own
+ * the tables that they created earlier, so owned tables count only while the account is connected. */
 #define HAS_OTHER_RIGHTS                                                                                               \
     "(a.rolcreaterole OR a.rolcreatedb OR a.rolreplication OR a.rolbypassrls OR EXISTS (SELECT FROM pg_auth_members "  \
     "m JOIN pg_roles g ON g.oid = m.grantor WHERE m.member = a.oid AND g.rolname <> current_user) OR EXISTS (SELECT "  \
@@ -342,8 +346,8 @@ static lapse_result check_has_arrived(struct server *server, const struct server
 }
 
 /* Writes "BEGIN; REVOKE ...; COMMIT; SELECT ... WHERE usename IN (...)". `is_held` means that an open transaction
- * blocks the REVOKE. It may be the user's own, for example with ALTER ROLE dev1 PASSWORD, so the connections are then
- * also terminated beforehand. */
+ * blocks the REVOKE. That transaction may be the user's own, for example with ALTER ROLE dev1 PASSWORD, so the
+ * connections are then also terminated before the REVOKE. */
 static lapse_result write_ends(struct server *server, const struct server_end *ends, uint32_t n, bool is_held,
                                struct buf *sql, struct lapse_error *error)
 {
@@ -534,8 +538,8 @@ static const char left_behind[] =
     "pg_roles g ON g.oid = "
     "m.roleid JOIN pg_roles a ON a.oid = m.member WHERE r.rolname = ANY ($1::text[])";
 
-/* A user who works as a table's owner can grant rights on it, and those remain. A grant to PUBLIC counts while the
- * account can connect. */
+/* Finds privileges that a user has granted on a table while working as its owner, because these privileges outlast the
+ * user's access. A GRANT to PUBLIC counts while the account can connect. */
 static const char given_away[] =
     "SELECT DISTINCT format('%I has granted privileges on %s: REVOKE ALL ON %s FROM %s', r.rolname, t.id::regclass, "
     "t.id::regclass, CASE x.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(a.rolname) END) FROM pg_roles a, pg_roles r, "
@@ -628,7 +632,8 @@ static bool has_local_host(const char *hosts)
 static bool describe_server(const char *address, char description[SERVER_DESCRIPTION_SIZE])
 {
     PQconninfoOption *options = PQconninfoParse(address, NULL);
-    if (options == NULL) { /* It is a database name, or it is invalid and may contain a password. */
+    /* `address` is either a database name, or an invalid conninfo that may contain a password. */
+    if (options == NULL) {
         (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "postgresql:%s", strpbrk(address, "=:") ? "" : address);
         return true;
     }
@@ -638,7 +643,8 @@ static bool describe_server(const char *address, char description[SERVER_DESCRIP
     (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "postgresql:%s@%s:%s/%s%s%s", user, *ip != '\0' ? ip : host,
                    *port != '\0' ? port : "5432", find_parameter(options, "dbname"),
                    *service != '\0' ? ",service=" : "", service);
-    /* A service file and the default user name belong to this host. */
+    /* A service file and the default user name can differ between hosts, so they make the description specific to this
+     * host. */
     const bool is_local =
         *service != '\0' || *user == '\0' || (*ip == '\0' && *host == '\0') || has_local_host(*ip != '\0' ? ip : host);
     PQconninfoFree(options);
@@ -647,7 +653,8 @@ static bool describe_server(const char *address, char description[SERVER_DESCRIP
 
 /* --- Listing roles ------------------------------------------------------------------------------------------------ */
 
-/* Lists only the memberships that the provisioner itself has granted. Others are left alone. */
+/* Lists only the memberships that the provisioner itself has granted. It never changes memberships from other
+ * grantors. */
 static lapse_result list_accesses(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
 {
     static const char sql[] = "SELECT a.rolname FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN "

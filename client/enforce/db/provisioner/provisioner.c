@@ -15,18 +15,20 @@
 #include "client/enforce/db/provisioner/origin.h"
 #include "client/enforce/db/provisioner/servers.h"
 
-#define END_MS_MAX 1500u     /* Maximum time for a termination before it is reported as failed. */
-#define REPORT_MS_MAX 10000u /* Maximum time for that report, which waits for a running statement. */
+#define END_MS_MAX 1500u /* Maximum time for a termination before it is reported as failed. */
+/* Upper limit for the guard's termination timeout. It exceeds END_MS_MAX, because the report of a failure may have to
+ * wait for a running statement. */
+#define REPORT_MS_MAX 10000u
 
 struct provisioner {
     struct point point;
     const char *file;
     struct provisioner_config *config;
     struct active_grants grants;
-    _Atomic(bool) has_databases; /* Callbacks may access `databases`. */
+    _Atomic(bool) has_databases; /* `databases` is initialized, so the guard's callbacks may access it. */
     struct database *databases[LIMIT_PROVISIONER_DATABASES];
     _Atomic(bool) wants_scan;     /* on_scan was called, and the databases have not received the request yet */
-    _Atomic(uint32_t) n_scanning; /* databases whose scan is not complete */
+    _Atomic(uint32_t) n_scanning; /* Number of databases whose scan is not complete. */
     struct scanner *scanners[LIMIT_PROVISIONER_DATABASES]; /* NULL for a database of kind exec. */
 };
 
@@ -99,7 +101,8 @@ static void on_stop(struct point *point, int signal)
     uv_stop(&point->loop);
 }
 
-/* A locked point has no successor, so it exits only after it has removed its roles. */
+/* If the point is locked, no other process will take over its roles, so the provisioner exits only after it has removed
+ * them. */
 static void on_tick(struct point *point)
 {
     const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
@@ -146,9 +149,11 @@ static lapse_result start_point(struct provisioner *provisioner, bool accept_new
                   .locations = locations.items,
                   .n_locations = locations.n,
                   .termination = LAPSE_TERMINATION_WHILE_RUNNING,
-                  .incomplete_usage = true, /* Users log in at the server, which is only polled periodically. */
-                  /* Stay below the lease, after which the cluster records a failure without the provisioner's
-                   * reason. */
+                  /* Users log in directly at the server, which the provisioner polls only periodically, so some uses of
+                   * a grant are missed. */
+                  .incomplete_usage = true,
+                  /* Keep the timeout below the lease, because after one lease the cluster records a failure without the
+                   * provisioner's reason. */
                   .terminate_timeout_ms = (uint32_t)min_i64(config->point.lease_ms * 5 / 6, REPORT_MS_MAX)},
         .callbacks = {.guard = {.on_state = on_state,
                                 .on_terminate_session = database_on_end_session,
@@ -223,7 +228,7 @@ struct checking {
     struct origin origin;
     bool is_cluster_unavailable; /* The cluster did not respond. */
     const struct provisioner_database *database;
-    const char *follower; /* NULL: the first server */
+    const char *follower; /* The name of the replica that is being checked, or NULL for the first server. */
     provisioner_fault_cb each;
     void *arg;
     uint32_t n;
@@ -275,8 +280,8 @@ static void append_name(void *arg, const char *name)
         memcpy(names->text + sizeof names->text - 4, "...", 4);
 }
 
-/* Lists the accounts for which grants have no effect. Every server with an application has some, so this is not a
- * fault. */
+/* Lists the accounts to which the provisioner would refuse a role. Every server with an application has some of these
+ * accounts, so they are not a fault. */
 static lapse_result report_excluded_accounts(struct checking *checking, struct server *server,
                                              struct lapse_error *error)
 {
@@ -297,7 +302,7 @@ static lapse_result report_excluded_accounts(struct checking *checking, struct s
     return result;
 }
 
-/* Checks a follower, or the first server if `follower` is NULL. */
+/* Checks the replica `follower`, or the database's first server if `follower` is NULL. */
 static void check_server(struct checking *checking, const struct provisioner_server *follower)
 {
     struct lapse_error error;

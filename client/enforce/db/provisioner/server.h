@@ -12,26 +12,27 @@
 
 struct server;
 
-/* One account's role. The members from the grant are for external programs and records. They are empty if the role is
- * known only from the server. */
+/* One account's role. The members that describe the grant are used only by external programs and in records. They are
+ * empty if the role is known only from the server. */
 struct server_access {
     char account[LIMIT_PROVISIONER_NAME + 1];
     char role[LIMIT_PROVISIONER_NAME + 1];
     char subject[LIMIT_SUBJECT + 1], action[LIMIT_ACTION + 1];
     char grant[27];
     int64_t deadline_ms; /* Milliseconds since 1970, or 0 if unknown. */
-    bool is_ours;        /* Lapse gave the role or may have, in an earlier process or an unconfirmed attempt. */
-    bool is_known;       /* The account has another role from Lapse, so it is a person's. */
-    /* For a listed role without `is_ours`: it can come from Lapse only if its grant was activated before this time, in
+    /* Lapse has given the role, or may have given it in an earlier process or in an unconfirmed attempt. */
+    bool is_ours;
+    bool is_known; /* The account has another role from Lapse, so it is known to belong to a person. */
+    /* A listed role without `is_ours` can come from Lapse only if its grant was activated before this time, in
      * milliseconds since 1970. */
     int64_t began_before_ms;
 };
 
 /* What an account keeps when one of its accesses is terminated. */
 enum server_keeps {
-    SERVER_KEEPS_NOTHING, /* Nothing. Its login is disabled too, if logins are managed. */
-    SERVER_KEEPS_ACCOUNT, /* It has another role. */
-    SERVER_KEEPS_ROLE     /* Another grant allows the same role. */
+    SERVER_KEEPS_NOTHING, /* The account keeps nothing. Its login is disabled too, if the provisioner manages logins. */
+    SERVER_KEEPS_ACCOUNT, /* The account keeps another role. */
+    SERVER_KEEPS_ROLE     /* The account keeps the role, because another grant allows it. */
 };
 
 struct server_end {
@@ -43,8 +44,8 @@ struct server_end {
 
 typedef void (*server_access_cb)(void *arg, const struct server_access *access);
 /* Called for each connection. `account` is NULL if the owner cannot be determined yet, and `listed_as` describes how
- * the server lists it. `began` is comparable with the `moment` of a termination. Returns true if the connection must be
- * terminated, because it may have escaped the termination. */
+ * the server lists the connection. `began` is the connection's start, on the same scale as the `moment` that `end`
+ * returns. Returns true if the connection may have escaped a termination and must be terminated now. */
 typedef bool (*server_connection_cb)(void *arg, const char *account, const char *listed_as, int64_t began);
 typedef void (*server_fault_cb)(void *arg, const char *fault);
 
@@ -76,12 +77,13 @@ struct server_kind {
     lapse_result (*list)(struct server *server, server_access_cb each, void *arg, struct lapse_error *error);
     /* Reports problems that would prevent the provisioner from working, each with its fix. */
     lapse_result (*check)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
-    /* Lists the accounts with other privileges, which `admit` refuses unless the configuration assigns them. NULL if
-     * `admit` never refuses for that reason. */
+    /* Lists the accounts that have privileges from outside Lapse, which `admit` refuses unless the configuration
+     * assigns them to a subject. NULL if `admit` never refuses for that reason. */
     lapse_result (*others)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
     void (*close)(struct server *server); /* accepts NULL */
-    /* Holds the resources for a termination while `is_needed`, and releases them afterwards. Returns the milliseconds
-     * within which it must be called again, or 0 for no limit. NULL if no resources are needed. */
+    /* Reserves the server resources that a termination needs while `is_needed` is true, and releases them afterwards.
+     * Returns the milliseconds within which it must be called again, or 0 for no limit. NULL if no resources are
+     * needed. */
     uint32_t (*stand_by)(struct server *server, bool is_needed);
     /* Reports other servers on which the provisioner cannot terminate sessions, such as a standby that is not configured.
      * NULL: there are none. */

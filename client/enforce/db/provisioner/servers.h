@@ -15,22 +15,24 @@ struct servers {
     const struct server_kind *kind;
     struct {
         struct server *server;
-        const char *name;              /* Set only for a follower. */
-        int64_t again_us;              /* An unresponsive follower is skipped until then; 0 if it responds. */
-        struct lapse_error last_error; /* Its last error. */
+        const char *name;              /* The name from the server.NAME setting. The first server has none. */
+        int64_t again_us;              /* An unresponsive replica is skipped until this time; 0 if it responds. */
+        struct lapse_error last_error; /* The server's last error. */
     } all[SERVERS_MAX];
     uint32_t n;
-    /* Results of servers_find_remaining_access. A session on another server can outlive the finding, so `unmanaged` is kept. */
+    /* The next members are the results of servers_find_remaining_access. `unmanaged` keeps its last finding, because a
+     * session may continue on an unmanaged server that is no longer listed. */
     char remaining[REMAINING_ACCESS_SIZE]; /* ways in which access remained usable at the last successful check */
-    char unmanaged[REMAINING_ACCESS_SIZE]; /* other servers, as they were last found */
-    int64_t unmanaged_us, checked_us;      /* times of that finding and of the last successful check; 0: never */
+    char unmanaged[REMAINING_ACCESS_SIZE]; /* The servers that are not in the configuration, as they were last found. */
+    /* When `unmanaged` was last found, and when the last check succeeded; 0 means never. */
+    int64_t unmanaged_us, checked_us;
 };
 
 /* Initializes the servers without connecting. */
 void servers_open(struct servers *servers, const struct provisioner_database *config);
 void servers_close(struct servers *servers);
-/* Adds the locations that a scan of this database covers: each role on the first server, and each follower. A scan
- * derives accounts and roles from grants, so each location also includes the settings that determine them. */
+/* Adds the locations that a scan of this database covers, which are each role on the first server, and each replica. A
+ * scan derives accounts and roles from grants, so each location also includes the settings for that derivation. */
 void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations);
 
 /* Returns the error of follower `i` while it is being skipped, or NULL. The first server is never skipped. */

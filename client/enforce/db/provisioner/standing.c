@@ -14,9 +14,9 @@
 #ifdef LAPSE_MARIADB
 #define BY_HAND_MAX (512u * 1024)
 
-/* Collects the MariaDB accounts that got a managed role outside Lapse. A restart erases the provisioner's markers, and
- * an active grant then explains a role. A terminal grant does not, because the provisioner keeps a role that it knew to
- * be foreign. */
+/* Collects the MariaDB accounts that got a managed role outside Lapse. A server restart erases the markers that
+ * attribute roles to the provisioner, so an unmarked role counts as Lapse's if an active grant allows it. A grant in a
+ * final state is not enough, because the provisioner does not remove a role that came from outside Lapse. */
 struct by_hand {
     const struct provisioner_database *database;
     struct origin origin;

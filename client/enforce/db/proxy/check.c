@@ -66,8 +66,8 @@ static const char *const of_role[] = {
     " from pg_auth_members m join pg_roles r on r.oid = m.roleid, to_jsonb(m) j where r.rolname = $1 and $2 <> ''"
     " and coalesce((j->>'set_option')::bool or (j->>'inherit_option')::bool, true)",
 };
-/* Objects created as role $1 remain after their creator has lost access. That is correct for an action that is meant to
- * create objects. */
+/* Reports that objects created as role $1 remain after their creator has lost access. This is not a fault, because an
+ * action may be meant to create objects. */
 static const char *const of_what_stays[] = {
     "select 'objects created as ' || $1 || ' remain after the grant expires, in ' || string_agg(place, ', ') ||"
     " ': unless this is intended, REVOKE CREATE there from the role and from PUBLIC'"
@@ -322,7 +322,8 @@ uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, voi
     return n;
 }
 
-/* ---- While the proxy runs */
+/* Connects as the role that terminates sessions. `at` selects a server, as in struct server_login. Reports a fault and
+ * returns NULL on failure. */
 
 struct check_job {
     struct worker_job job;

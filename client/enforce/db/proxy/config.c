@@ -186,7 +186,8 @@ static bool has_all_roles(const struct proxy_database *database, const struct pr
     return true;
 }
 
-/* The registered locations name the roles that another proxy must scan, so a session must not use any other role. */
+/* Keeps a database's running roles if a reload names a new role. A later proxy scans only for the roles that this proxy
+ * registered at startup, so a session must not use any other role. */
 static void hold_unregistered_roles(const struct proxy_database *running, const struct proxy_database *registered,
                                     struct proxy_config *fresh, struct buf *held)
 {

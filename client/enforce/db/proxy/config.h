@@ -16,8 +16,8 @@ struct proxy_setting {
 };
 
 struct proxy_database {
-    char name[LIMIT_DATABASE_NAME +
-              1]; /* The name that clients use, and the default of `database`, the name on the server. */
+    /* The database name that clients use. It is also the default of `database`, which is the name on the server. */
+    char name[LIMIT_DATABASE_NAME + 1];
     char database[LIMIT_DATABASE_NAME + 1];
     uint32_t line;
     char resource[LIMIT_RESOURCE + 1];
@@ -49,8 +49,9 @@ struct proxy_config {
 /* Reads `file`. On failure, returns FAILED_PRECONDITION with "FILE:LINE: ..." and leaves `config` unchanged. Nothing
  * has to be released. */
 lapse_result proxy_config_load(const char *file, struct proxy_config *config, struct lapse_error *error) LAPSE_MUST_USE;
-/* Like settings_take_live. Roles, settings, limits and the proxy's server credentials can change. A database keeps its
- * roles if `fresh` names a role that is not in `registered`, the configuration with which the proxy started. */
+/* Applies the settings of `fresh` that can change without a restart (see settings_take_live): roles, session settings,
+ * limits and the proxy's server credentials. A database keeps its roles if `fresh` names a role that is not in
+ * `registered`, the configuration with which the proxy started. */
 void proxy_config_apply_live(struct proxy_config *config, const struct proxy_config *registered,
                              struct proxy_config *fresh, struct buf *changed, struct buf *held);
 /* Returns true if `name` has the syntax of a PostgreSQL setting, so that it cannot inject anything else into

@@ -13,7 +13,7 @@ bool leftovers_roll_back_role(const struct proxy_database *database, const struc
 /* Selects the transactions that a session may have prepared. */
 struct left_transactions {
     unsigned role;     /* The OID of the session's role. */
-    const char *since; /* In seconds by the server's clock. */
+    const char *since; /* The start of the session, in seconds by the server's clock. */
     bool may_be_others;
 };
 /* Rolls the transactions back. Returns false, and names them in `error`, if some are left. */

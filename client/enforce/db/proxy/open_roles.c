@@ -19,7 +19,7 @@ struct open_role {
     char grant[GRANT_ID_TEXT_SIZE];
     char role[LIMIT_DATABASE_NAME + 1];
     char why[LIMIT_SESSION_DESCRIPTION + 1];
-    int64_t failed_us; /* When it lost access, or 0. */
+    int64_t failed_us; /* The time at which the session lost access, or 0. */
 };
 
 struct open_roles {
@@ -61,7 +61,7 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
     TAILQ_FOREACH (role, &roles->all, entry)
         if (role->failed_us == 0 && strcmp(role->grant, grant) == 0 && strcmp(role->role, name) == 0)
             break;
-    if (role == NULL) { /* not known yet */
+    if (role == NULL) { /* The session is not tracked yet. */
         role = mem_calloc(1, sizeof *role);
         (void)snprintf(role->grant, sizeof role->grant, "%s", grant);
         (void)snprintf(role->role, sizeof role->role, "%s", name);
@@ -129,6 +129,6 @@ void open_roles_release(struct open_roles *roles, int64_t scan_started_us)
         CHECK(pthread_mutex_lock(&roles->lock) == 0);
         drop_role(roles, role);
         CHECK(pthread_mutex_unlock(&roles->lock) == 0);
-        lapse_guard_session_close(session, NULL); /* waits for callbacks, which take the lock */
+        lapse_guard_session_close(session, NULL); /* This waits for the guard's callbacks, which acquire the lock. */
     }
 }

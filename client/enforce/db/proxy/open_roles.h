@@ -23,7 +23,7 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
 void open_roles_on_move(struct open_roles *roles, const struct lapse_guard_session *session, const char *grant);
 void open_roles_on_end(struct open_roles *roles, const struct lapse_guard_session *session);
 
-/* Returns true if a session has failed, and needs a scan. */
+/* Returns true if a session has been reported as failed. Only a successful scan (scan.h) resolves that failure. */
 bool open_roles_need_scan(struct open_roles *roles);
 /* Releases the sessions that had failed when a successful scan started. */
 void open_roles_release(struct open_roles *roles, int64_t scan_started_us);

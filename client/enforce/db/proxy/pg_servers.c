@@ -50,15 +50,17 @@ bool pg_server_query(struct pg_server *pg_server, const char *sql, const char *c
     if (pg_server->connection == NULL)
         return false;
     lapse_result result = lapse_ok();
-    if (pg_server->keeps_locks) /* Otherwise its open transaction would keep seeing an old list of sessions. */
+    /* Discard the cached statistics, because the open transaction would otherwise keep seeing an old list of
+     * sessions. */
+    if (pg_server->keeps_locks)
         result = server_query_value(pg_server->connection, "select pg_stat_clear_snapshot()", NULL, 0, NULL, 0, error);
     if (lapse_is_ok(result))
         result = server_query_value(pg_server->connection, sql, parameters, n, value, size, error);
     if (lapse_is_ok(result))
         return true;
     if (result.code != LAPSE_RESOURCE_EXHAUSTED)
-        drop_connection(
-            pg_server); /* Keep the connection if the server is out of memory, because it would reject a new one. */
+        /* Keep the connection if the server is out of memory, because the server would reject a new connection. */
+        drop_connection(pg_server);
     else if (pg_server->keeps_locks)
         renew_locks(pg_server);
     return false;

@@ -11,14 +11,14 @@
 #define PG_SERVERS_MAX 8
 
 struct pg_server {
-    PGconn *connection;   /* NULL if it is lost or was never opened. */
-    char identity[96];    /* Result of pg_server_identity, or "" if this slot is unused. */
-    char line[16];        /* PostgreSQL timeline, which changes when a standby is promoted. */
-    char at[300];         /* HOST:PORT, if several servers are configured. */
-    bool prepares;        /* Prepared transactions, which outlive their session, are enabled. */
-    bool keeps_locks;     /* The connection holds the reserved locks in an open transaction. */
-    bool restarted;       /* Set when a restart is detected. The caller clears it. */
-    uint32_t n;           /* Number of sessions on this server, which the caller maintains. */
+    PGconn *connection; /* NULL if the connection is lost or was never opened. */
+    char identity[96];  /* Result of pg_server_identity, or "" if this slot is unused. */
+    char line[16];      /* PostgreSQL timeline, which changes when a standby is promoted. */
+    char at[300];       /* HOST:PORT, if several servers are configured. */
+    bool prepares;      /* Prepared transactions, which outlive their session, are enabled. */
+    bool keeps_locks; /* The connection holds the locks that a termination needs (pg_locks.h) in an open transaction. */
+    bool restarted;   /* Set when a restart is detected. The caller clears it. */
+    uint32_t n;       /* Number of sessions on this server, which the caller maintains. */
     PGconn *reconnecting; /* Reconnection attempt in progress, or NULL. */
     PostgresPollingStatusType step;
     int64_t lost_ms, again_ms; /* When the connection was lost, and when `reconnecting` times out. */
@@ -26,7 +26,7 @@ struct pg_server {
 
 struct pg_servers {
     const struct proxy_database *database;
-    const char *application; /* application_name of its connections */
+    const char *application; /* The application_name of the connections to the servers. */
     struct pg_server items[PG_SERVERS_MAX];
     int current; /* Index of the server on which new sessions are expected. */
     int64_t yield_ms;
@@ -40,7 +40,8 @@ void pg_servers_refresh_current(struct pg_servers *pg_servers);
  * servers. Servers without sessions are dropped. Returns true if it must be called again soon. */
 bool pg_servers_reconnect(struct pg_servers *pg_servers);
 
-/* Renews the reserved locks if another session is waiting for them. Call it periodically. */
+/* Releases and reacquires the reserved locks (pg_locks.h) if another session is waiting for them. Call it
+ * periodically. */
 void pg_servers_yield_locks(struct pg_servers *pg_servers);
 
 /* Renames the connections after the proxy has exited, so that the next proxy does not mistake this watchdog for one

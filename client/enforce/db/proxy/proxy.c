@@ -23,7 +23,8 @@
 /* Time that a client has to read the final message. */
 #define FINAL_MESSAGE_MS 3000u
 
-/* Time that a stopping proxy gives the watchdogs to terminate or abandon lost sessions. */
+/* Time that a stopping proxy gives the watchdogs to terminate or abandon sessions that have no connection but may still
+ * be running on the server. */
 #define LOST_DRAIN_MS 1000
 
 struct proxy {
@@ -40,7 +41,7 @@ struct proxy {
     struct scanner *scanners[LIMIT_PROXY_DATABASES];
     struct scan *scans[LIMIT_PROXY_DATABASES];
     _Atomic(int64_t) scan_requested_us; /* when the guard requested the pending scan; 0: none is pending */
-    int64_t drain_until_ms;             /* lost sessions delay the exit until then */
+    int64_t drain_until_ms;             /* Sessions whose termination is not verified delay the exit until this time. */
     bool has_checked, watchdog_died;
 };
 
@@ -79,7 +80,8 @@ static void on_scan(void *point)
 
 /* ---- Databases */
 
-/* Runs the scans that the guard or an open role needs. */
+/* Runs the scans that the guard has requested, or that are needed because a role has accepted passwords
+ * (open_roles.h). */
 static void step_scans(struct proxy *proxy)
 {
     const int64_t requested_us = proxy->scan_requested_us;
@@ -136,8 +138,8 @@ static void on_watchdog(uv_poll_t *poll, int status, int events)
                  LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("error", trouble));
 }
 
-/* Flushes this loop iteration's orders together. While draining, does not wait for a dead watchdog, which can no longer
- * confirm terminations. */
+/* Sends the watchdogs all orders of this loop iteration at once. A stopping proxy does not wait for a dead watchdog,
+ * which can no longer confirm terminations. */
 static void before_poll(uv_prepare_t *prepare)
 {
     struct proxy *proxy = prepare->data;
@@ -181,7 +183,8 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
     char host[AGENT_PATH_SIZE];
     const char *colon = strrchr(config->listen, ':');
     bool bracketed = config->listen[0] == '[';
-    /* A user may page through a result for an hour. Termination does not wait for that. */
+    /* A client may stop reading for an hour, for example in a pager. A termination does not wait for the client to
+     * read. */
     const struct tls_options options = {.alpn = "postgresql",
                                         .stall_timeout_ms = 3600 * 1000,
                                         .drain_timeout_ms = FINAL_MESSAGE_MS,
@@ -316,7 +319,8 @@ static lapse_result start_point(struct proxy *proxy, const struct proxy_config *
                   .address = config->address[0] == '\0' ? NULL : config->address,
                   .locations = locations.items,
                   .n_locations = locations.n,
-                  /* Not ALWAYS: a statement continues while the proxy and its watchdogs are paused. */
+                  /* The mode is not ALWAYS, because a statement continues on the server while the proxy and its
+                   * watchdogs are paused. */
                   .termination = LAPSE_TERMINATION_WHILE_RUNNING,
                   .terminate_timeout_ms = SESSION_END_MS < most_ms ? SESSION_END_MS : most_ms},
         .callbacks = {.guard = {.on_terminate_session = on_terminate_session,

@@ -25,8 +25,8 @@ struct scanned_server {
     char address[AGENT_PATH_SIZE];
     enum scan_phase phase;
     char *pids;             /* the roles' backends at the time of the listing, as an array */
-    char listed_at[32];     /* that time, in seconds by the server's clock */
-    bool accepts_passwords; /* a role did so at the last check */
+    char listed_at[32];     /* The time of the listing, in seconds by the server's clock. */
+    bool accepts_passwords; /* One of the roles accepted passwords at the last check. */
 };
 
 struct scan {
@@ -97,7 +97,8 @@ static bool terminate_backends(const struct scan *scan, struct scanned_server *s
         return false;
     if (running[0] == '\0')
         return true;
-    (void)snprintf(server->listed_at, sizeof server->listed_at, "infinity"); /* they can still prepare transactions */
+    /* The backends that are still running can prepare further transactions. */
+    (void)snprintf(server->listed_at, sizeof server->listed_at, "infinity");
     (void)lapse_fail(error, LAPSE_UNAVAILABLE, "backends of another proxy are still running: %s", running);
     return false;
 }
@@ -149,7 +150,8 @@ static bool check_passwords(const struct scan *scan, struct scanned_server *serv
 static bool step_server(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                         struct lapse_error *error)
 {
-    /* The check precedes the listing, because a user can log in for as long as a role accepts passwords. */
+    /* Check for passwords before listing the backends, because a user can log in for as long as a role accepts
+     * passwords. */
     if (server->phase == SCAN_LISTING)
         return check_passwords(scan, server, pg_server, error) && list_backends(scan, server, pg_server, error);
     const bool is_clean =

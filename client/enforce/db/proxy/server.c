@@ -11,11 +11,11 @@
 #include "net/resolver.h"
 
 #define CONNECT_TIMEOUT_S "5"
-/* A dead server or network is detected within this time, or within this time after the connection has been idle for
+/* A dead server or network is detected within TCP_TIMEOUT_MS. On an idle connection, that time starts after
  * TCP_SILENCE_S. */
 #define TCP_TIMEOUT_MS "10000"
 #define TCP_SILENCE_S "10"
-/* How long to wait for the resolver before a name is left to libpq. */
+/* Time to wait for the proxy's own DNS lookup. After it, libpq resolves the name instead. */
 #define RESOLVE_TIMEOUT_MS 250
 /* Upper bound for the list of all addresses of a database's servers. */
 #define LIST_BYTES_MAX (AGENT_PATH_SIZE * LIMIT_RESOLVER_ADDRESSES * RESOLVER_ADDRESS_SIZE)
@@ -81,7 +81,7 @@ static void split_hosts(const char *server, struct address *pg_server)
 static void split_socket(const char *server, struct address *pg_server)
 {
     const char *path = server + strlen("unix:"), *name = strstr(path, "/.s.PGSQL.");
-    CHECK(name != NULL); /* config.c has validated this. */
+    CHECK(name != NULL); /* config.c has validated the address. */
     append_item(&pg_server->hosts, true, slice_of(path, (size_t)(name - path)));
     append_item(&pg_server->ports, true, slice_str(name + strlen("/.s.PGSQL.")));
 }

@@ -10,12 +10,14 @@
 
 struct server_login {
     const char *role;
-    const char *application; /* its application_name */
+    const char *application; /* The connection's application_name. */
     /* Initial settings as NUL-terminated NAME=VALUE strings, followed by another NUL; or NULL. They override those of
      * the file. */
     const char *startup_settings;
-    const char *at;  /* HOST:PORT of one of several servers. NULL or "" selects the writable one. */
-    bool for_people; /* Apply the settings of the database and the file. Otherwise the proxy's own settings apply. */
+    const char *at; /* HOST:PORT of one of several servers. NULL or "" selects the writable one. */
+    /* The connection is for a user, so the settings of the database and of the configuration file apply. Otherwise the
+     * proxy's own settings apply. */
+    bool for_people;
 };
 
 /* Connects, and blocks for at most a few seconds. Returns UNAVAILABLE with the server's message. The caller closes the

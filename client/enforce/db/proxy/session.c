@@ -12,8 +12,8 @@
 
 /* Time that a backend gets to exit by itself after its client has disconnected. */
 #define LEFT_MS 100
-/* Grace period before a lost session becomes an exposure. The watchdog may need another session of the same revocation
- * to terminate first. */
+/* Grace period before a session whose termination is not verified becomes an exposure. The watchdog may have to wait
+ * for another session of the same revocation to terminate first. */
 #define LOST_GRACE_MS 600
 
 /* --- Releasing sessions ------------------------------------------------------------------------------------------- */
@@ -103,9 +103,9 @@ static void on_client_data(struct stream *client, struct slice bytes)
         session_receive_startup(session, bytes);
 }
 
-/* An idle backend exits when it receives Terminate, and the watchdog terminates any other. Terminate is not sent after
- * a partial message, because the server would read it as the rest of that message and execute something that the client
- * never completed. */
+/* An idle backend exits when it receives Terminate, and the watchdog terminates a busy backend. Terminate is not sent
+ * after a partial message, because the server would read it as the rest of that message and execute something that the
+ * client never completed. */
 static void on_client_closed(struct stream *client, const struct lapse_error *why)
 {
     struct session *session = client->owner;
@@ -183,7 +183,7 @@ void session_on_move(struct lapse_guard_session *access, const char *grant)
 void session_on_warn(void *point, struct lapse_guard_session *access, const struct lapse_guard_termination *ending)
 {
     struct session *session = lapse_guard_session_data(access);
-    char end[DURATION_END_SIZE]; /* An absolute time, because a client may display the warning later. */
+    char end[DURATION_END_SIZE]; /* The warning states an absolute time, because a client may display it later. */
     (void)point;
     if (session == NULL)
         return;

@@ -58,11 +58,13 @@ struct session_host {
 
 /* Borrows `point`, which must have been started. */
 void session_host_init(struct session_host *host, struct point *point);
-/* Returns true if no session is left but lost ones, which have no connection and whose termination is not verified. */
+/* Returns true if all remaining sessions are lost. A lost session has no connection, and its termination is not
+ * verified. */
 bool session_host_is_drained(const struct session_host *host);
-/* Call it when the host is drained. Lost sessions keep their guard sessions, so the point leaves with an exposure. */
+/* Call it when session_host_is_drained returns true. Sessions whose termination is not verified keep their guard
+ * sessions, so an exposure remains when the point shuts down. */
 void session_host_close(struct session_host *host);
-/* Frees the lost sessions, after the guard was closed. */
+/* Frees the sessions whose termination was never verified. Call it after the guard has been closed. */
 void session_host_free(struct session_host *host);
 /* Appends the process IDs of the sessions at `upstream`, as a PostgreSQL array with a final NUL. Returns false, and appends
  * nothing, while a login that began before `since_us` is in progress. */
@@ -83,7 +85,7 @@ void session_on_watchdog_report(void *session, enum watchdog_report_kind report,
 
 /* Retries pending terminations. Call it periodically. */
 void session_host_tick(struct session_host *host);
-/* Sends the watchdog the time at which it must terminate all sessions if this process freezes. */
+/* Sends the watchdog the time at which it must terminate all sessions if the proxy freezes. */
 void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog);
 /* Terminates all sessions, and sends `why` to their clients. */
 void session_end_all(struct session_host *host, const char *why);

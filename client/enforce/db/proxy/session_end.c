@@ -18,9 +18,9 @@
 #include "proto/grant/reasons.h"
 
 #define FAILURE_SIZE (LAPSE_ERROR_MESSAGE_SIZE + 100)
-/* The watchdog enforces a deadline this much later, so that a running proxy acts first and reports the reason. */
+/* The watchdog enforces a deadline with this delay, so that a running proxy acts first and reports the reason. */
 #define DEADLINE_GRACE_MS 1000
-/* The estimate of a deadline changes with each lease renewal. Smaller changes are not sent to the watchdog. */
+/* The estimate of a deadline changes with each lease renewal. Changes below this value are not sent to the watchdog. */
 #define DEADLINE_TOLERANCE_MS 250
 
 void session_finish(struct session *session)
@@ -121,8 +121,8 @@ void session_on_server_closed(struct stream *server, const struct lapse_error *w
 
 /* --- The watchdog's reports --------------------------------------------------------------------------------------- */
 
-/* Sends the session's deadline to the watchdog if it has changed. Otherwise a frozen proxy that keeps its sessions without
- * a lease would keep them past their deadlines. */
+/* Sends the session's deadline to the watchdog if it has changed. The watchdog needs the deadline if the proxy freezes
+ * while it is configured to keep sessions after its lease has expired. */
 static void update_deadline(struct session *session)
 {
     struct lapse_guard_session_status status;
@@ -206,7 +206,8 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
     session_free_if_unused(session);
 }
 
-/* Opens an exposure for a lost session that no longer has access. WATCHDOG_GONE resolves it. */
+/* Opens an exposure for a session that has lost access and may still be running on the server. WATCHDOG_GONE resolves
+ * the exposure. */
 static void report_lost(struct session *session)
 {
     char failure[FAILURE_SIZE];

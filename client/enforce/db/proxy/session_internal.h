@@ -23,12 +23,12 @@
  * message boundary. */
 #define SESSION_HOLD_MAX (32u * 1024)
 
-/* Notifications from other threads, protected by the host's lock. */
+/* Notifications from other threads, protected by the lock of struct session_host. */
 struct session_notifications {
     bool logged_in, must_end, warned;
     char grant[GRANT_ID_TEXT_SIZE]; /* The grant under which the session now continues, or "" if unchanged. */
     char why[128], warning[200];
-    uint64_t revision; /* The revision at which its grant became terminal. */
+    uint64_t revision; /* The revision at which the session's grant reached a final state. */
 };
 
 /* See the diagram in session.h. */
@@ -54,7 +54,7 @@ struct session {
     /* The client. */
     struct stream *client; /* NULL after the client has disconnected. */
     struct stream_peer peer;
-    char address[64];                                    /* without the port */
+    char address[64];                                    /* The client's address, without the port. */
     struct buf input;                                    /* Data received before OPEN. */
     char startup_settings[SESSION_STARTUP_SETTINGS_MAX]; /* Requested settings, in the format of struct server_login. */
     size_t n_startup_settings;                           /* Bytes used in `startup_settings`. */
@@ -63,14 +63,16 @@ struct session {
     uint8_t token_sha256[SHA256_BYTES];
     bool has_token;
 
-    /* Its access. */
-    struct lapse_guard_session *access; /* NULL before it begins and after it is closed. */
+    /* The session's access. */
+    struct lapse_guard_session *access; /* The guard session; NULL before it begins and after it is closed. */
     char subject[LIMIT_PRINCIPAL + 1];
     char requester[LIMIT_PRINCIPAL + 1]; /* Another principal that may be using the grant's token, or "". */
     char grant[GRANT_ID_TEXT_SIZE];
     char id[17];
-    char why[128];     /* The reason for the termination, for the user. */
-    uint64_t revision; /* The revision at which its grant became terminal; 0 if it is active or reached its deadline. */
+    char why[128]; /* The reason for the termination, for the user. */
+    /* The revision at which the session's grant reached a final state; 0 if the grant is active or reached its
+     * deadline. */
+    uint64_t revision;
 
     /* The access check and the login. A worker owns these members while `working` is set. */
     struct worker_job job;
@@ -88,11 +90,11 @@ struct session {
     int backend;
     uint32_t secret;
     struct pg_frames from_client, from_server;
-    struct buf held;                     /* The start of an incomplete server message. */
-    bool halfway;                        /* A message too long to buffer has been partly forwarded. */
-    bool watched;                        /* The watchdog tracks it, and will report when it is gone. */
-    char lost[LAPSE_ERROR_MESSAGE_SIZE]; /* Why it may still be running on the server, or "". */
-    int64_t report_lost_ms;              /* When `lost` is reported to the guard; 0 while it has access. */
+    struct buf held; /* The start of an incomplete server message. */
+    bool halfway;    /* A message too long to buffer has been partly forwarded. */
+    bool watched;    /* The watchdog tracks the session, and will report when its backend is gone. */
+    char lost[LAPSE_ERROR_MESSAGE_SIZE]; /* Why the session may still be running on the server, or "". */
+    int64_t report_lost_ms; /* When `lost` will be reported to the guard; 0 while the session has access. */
     bool is_lost_reported;
     int64_t watchdog_deadline_ms; /* the last ORDER_DEADLINE; 0 if none was sent */
     struct pg_trace *trace;
@@ -101,14 +103,15 @@ struct session {
     int64_t end_at_ms; /* ENDING: when the next ORDER_END is sent. */
 
     struct session_notifications notifications;
-    bool noted; /* It is in the host's list of sessions with notifications. */
+    bool noted; /* The session is in session_host's list of sessions with notifications. */
     TAILQ_ENTRY(session) note;
 };
 
 /* session.c */
 /* Frees the session if it has no references left. Call it last in a callback. */
 void session_free_if_unused(struct session *session);
-/* Send data to the client, at a message boundary. A client that does not read misses it. `stream` may be NULL. */
+/* Both functions send data to the client, at a message boundary. A client that does not read misses the data. `stream`
+ * may be NULL. */
 void session_send(struct stream *stream, const struct buf *bytes);
 void session_send_report(struct session *session, const struct pg_error_report *complaint);
 /* Sends a fatal error and closes a client that has nothing open on the server. */
@@ -139,11 +142,12 @@ void session_end_for(struct session *session, const char *why);
  * be terminated by session_end_backend. */
 void session_finish(struct session *session);
 void session_end_backend(struct session *session);
-/* Closes the statement log, and releases the guard session. `failure` abandons it; NULL: the termination is verified. */
+/* Closes the statement log and releases the guard session. `failure` is NULL if the termination is verified, and
+ * otherwise the reason for abandoning the session. */
 void session_end_access(struct session *session, const char *failure);
 void session_on_server_closed(struct stream *server, const struct lapse_error *why);
-/* Reports a lost session to the guard, updates the watchdog's deadline, and refuses a login whose watchdog is stuck. Call it
- * periodically. */
+/* Reports an unverified termination to the guard, updates the watchdog's deadline, and refuses a login whose watchdog
+ * is stuck. Call it periodically. */
 void session_check_watched(struct session *session);
 
 #endif

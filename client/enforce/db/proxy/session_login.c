@@ -125,15 +125,16 @@ static void deny_session(struct session *session)
 void session_on_logged_in(struct session *session)
 {
     session->working = false;
-    if (session->grant[0] == '\0') /* The session has not moved to another grant in the meantime. */
+    /* Set the grant only if the guard has not moved the session to another grant in the meantime. */
+    if (session->grant[0] == '\0')
         (void)snprintf(session->grant, sizeof session->grant, "%s", session->decision.grant);
     if (session->connection != NULL) { /* The client waits until the watchdog has found the session on the server. */
         struct order take = {.kind = ORDER_TRACK, .pid = PQbackendPID(session->connection), .session = session};
         memcpy(take.id, session->id, sizeof take.id);
         session->backend = take.pid;
         session->watched = true;
-        session_host_renew_watchdog(session->host,
-                                    session->upstream->watchdog); /* the lease may be newer than the last tick */
+        /* The guard may have renewed its lease since the last tick. */
+        session_host_renew_watchdog(session->host, session->upstream->watchdog);
         watchdog_order(session->upstream->watchdog, &take);
     } else if (session->failed) {
         log_warn("cannot log in to the database server", LOG_STR("database", session->database->name),
@@ -162,7 +163,7 @@ static bool check_role(struct session *session, const struct database_role *role
     struct lapse_guard_query query;
     session->role = role;
     write_query(session, role->action, &query);
-    query.dry_run = true; /* The session that follows counts as the use. */
+    query.dry_run = true; /* This check does not count as a use of the grant, because the session that follows does. */
     (void)lapse_guard_check(session->host->point->guard, &query, &session->decision);
     return session->decision.permit || strcmp(session->decision.verdict, "USE_REQUIRED") == 0;
 }
@@ -181,8 +182,8 @@ static bool choose_role(struct session *session)
     return check_role(session, &database->roles[0]);
 }
 
-/* Counts the admitted connections. Others have a separate limit. Sets `own` to this person's connections to this
- * database. */
+/* Returns the number of admitted connections. Connections that are not admitted yet have a separate limit. Sets `own`
+ * to the number of this person's connections to this database. */
 static uint32_t count_connections(const struct session *session, uint32_t *own)
 {
     uint32_t n = 0;

@@ -20,7 +20,8 @@ static void on_statement(void *arg, const struct pg_statement *statement)
         session_end_for(session, "the proxy cannot write the statement log");
 }
 
-/* Returns true if the client must wait until the server has read its data and responded to most of it. */
+/* Returns true if reading from the client must pause until the server has read the client's data and responded to most
+ * of it. */
 static bool is_ahead(const struct session *session)
 {
     return stream_pending(session->server) >= LIMIT_STREAM_LOW_WATER ||
@@ -72,7 +73,7 @@ void session_receive(struct session *session, struct slice bytes)
     if (session->trace != NULL && (session->from_client.broken || !pg_trace_can_follow(session->trace)))
         session_end_for(session, "the client sent a message that cannot be recorded in the statement log");
     if (session->state != SESSION_OPEN)
-        return; /* This includes a failure to log the statement. */
+        return; /* The session may have been terminated, for example because the statement could not be logged. */
     forward_bytes(session, NULL, session->server, bytes);
     if (is_ahead(session))
         stream_pause_reading(session->client, true);
@@ -239,7 +240,7 @@ void session_serve(struct session *session)
              LOG_STR("address", session->peer.address));
     send_welcome(session);
     if (PQsslInUse(session->connection))
-        session->connection = NULL; /* The stream owns it. */
+        session->connection = NULL; /* The stream now owns libpq's connection. */
     if (session->client == NULL || session->why[0] != '\0') {
         session_finish(session);
         session_end_backend(session);

@@ -125,8 +125,8 @@ static void request_token(struct session *session)
     session->state = SESSION_PASSWORD;
 }
 
-/* Refuses a connection from `lapse connect`, which is limited to one resource, to another database. If that database is
- * unknown, the hint assumes a sibling resource. */
+/* Refuses a connection from `lapse connect` if the requested database does not belong to the resource that the
+ * connection is limited to. If that database is unknown, the hint assumes a sibling resource. */
 static void refuse_other(struct session *session, const struct target *target, const struct proxy_database *other)
 {
     char message[2 * LIMIT_RESOURCE + 100], hint[2 * LIMIT_RESOURCE + LIMIT_DATABASE_NAME + 100];

@@ -8,7 +8,7 @@
 #include "client/limits.h"
 #include "client/enforce/db/postgres/pg_message.h"
 
-/* Maximum login attempts. An active session may change the settings again after a reset. */
+/* Maximum login attempts. An active session may change the role's settings again after the proxy has reset them. */
 #define ATTEMPTS 3
 #define NAMES_SIZE 300
 #define STARTUP_SETTINGS_MAX (64u * 1024)
@@ -37,8 +37,8 @@ static const char inspect_session[] =
     "  from pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))"
     " from pg_catalog.pg_settings";
 
-/* Lists the settings that a session of the role $1 may have changed for that role. Each comes with the value that
- * applies without the change, or NULL if that is unknown here. */
+/* Lists the settings that a session of the role $1 may have changed for that role. Each row has the value that applies
+ * without the change, or NULL if this query cannot determine that value. */
 static const char values_without_role[] =
     "select distinct split_part(c, '=', 1), p.reset_val from pg_db_role_setting s join pg_roles r on r.oid = s.setrole,"
     " unnest(s.setconfig) c left join pg_settings p on p.name = split_part(c, '=', 1)"
@@ -49,7 +49,8 @@ static const char reset[] = "begin read write; set local lock_timeout = '3s'; do
                             " alter role current_user reset all;"
                             " alter role current_user in database %s reset all; commit%c";
 
-/* A session that has changed the settings in an open transaction would block all other logins. */
+/* Terminates sessions that have changed the role's settings in an open transaction, because they would block all other
+ * logins. */
 static const char terminate_lock_holders[] =
     "rollback; do $$begin perform pg_terminate_backend(a.pid, 1000) from pg_locks l join pg_stat_activity a using (pid)"
     " where l.relation = 'pg_db_role_setting'::regclass and l.mode = 'RowExclusiveLock' and a.usename = current_user"
@@ -77,8 +78,8 @@ static lapse_result run_statements(PGconn *connection, const char *sql, char nam
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", said);
 }
 
-/* Logs in once, and writes the settings that the session inherited from its role to `names`. Sets `*connection` only if
- * there are none. */
+/* Logs in once, and writes the names of the settings that the session inherited from its role to `names`. Sets
+ * `*connection` only if the session inherited no settings. */
 static lapse_result try_login(const struct proxy_database *database, const struct server_login *login,
                               char names[NAMES_SIZE], PGconn **connection, struct shared_role_session *session,
                               struct lapse_error *error)
@@ -94,8 +95,8 @@ static lapse_result try_login(const struct proxy_database *database, const struc
     return result;
 }
 
-/* Writes the names of the role's settings to `names` ("" if none), and overrides for a login that they cannot affect to
- * `startup_settings`. Returns false if the query fails. */
+/* Writes the names of the role's settings to `names` ("" if none). Writes values that override these settings to
+ * `startup_settings`, so that the settings cannot affect a login. Returns false if the query fails. */
 static bool read_settings(const struct proxy_database *database, const char *role, struct buf *startup_settings,
                           struct buf *names)
 {

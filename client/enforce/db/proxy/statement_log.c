@@ -23,7 +23,7 @@
 struct share {
     char subject[LIMIT_PRINCIPAL + 1];
     int64_t left, since_ms;
-    uint32_t refs; /* Number of sessions that use it. */
+    uint32_t refs; /* Number of sessions that use this quota. */
     LIST_ENTRY(share) entry;
 };
 
@@ -34,9 +34,10 @@ struct statement_log {
     LIST_HEAD(, share) shares;
 };
 
-/* Counts of what is missing from a session's lines. */
+/* Counts of what the statement log has omitted for one session. */
 struct gaps {
-    uint64_t values, data, truncated; /* Numbers of statements that lack these parts. */
+    /* Numbers of statements that were logged without their values, without their COPY data, or truncated. */
+    uint64_t values, data, truncated;
     uint64_t statements, lines;
 };
 
@@ -48,8 +49,10 @@ struct statement_lines {
     EVP_MD_CTX *digest;
     uint64_t n;
     struct gaps gaps;
-    struct buf last;         /* The last statement written, while less than half of the quota remains. */
-    uint64_t again, skipped; /* Statements since then: repetitions of it, and others. */
+    struct buf last; /* The last statement written, while less than half of the quota remains. */
+    /* Numbers of statements since the last written line that repeated `last`, and that were skipped because the quota
+     * was used up. */
+    uint64_t again, skipped;
 };
 
 /* ---- The file */
@@ -264,7 +267,7 @@ static json_t *pack_statement(struct statement_lines *lines, const char *grant, 
 {
     struct buf shown;
     buf_init(&shown, 4 * statement->text.len + 16);
-    bool shows_all = pg_hide_passwords(statement->text, &shown); /* Apart from passwords. */
+    bool shows_all = pg_hide_passwords(statement->text, &shown); /* True if only passwords were redacted. */
     json_t *line =
         json_pack("{s:s,s:o,s:I,s:o}", "grant", grant, "statement", text_of(buf_slice(&shown)), "us",
                   (json_int_t)statement->took_us, statement->failed ? "error" : "result", text_of(statement->result));
@@ -325,7 +328,7 @@ static void key_of(const char *grant, const struct pg_statement *statement, stru
 static bool is_last(const struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
 {
     struct slice pieces[KEY_PIECES], rest = buf_slice(&lines->last);
-    /* Truncated statements cannot be compared, because they may differ later. */
+    /* Truncated statements cannot be compared, because they may differ in the part that was cut off. */
     if (statement->len > statement->text.len || statement->values.len >= PG_TRACE_TEXT_MAX ||
         (statement->data.len > 0 && statement->copied > statement->data.len))
         return false;

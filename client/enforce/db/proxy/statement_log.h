@@ -27,7 +27,7 @@ lapse_result statement_log_reopen(struct statement_log *log, struct lapse_error 
  * cause. */
 bool statement_log_works(struct statement_log *log, const char **trouble);
 
-/* One session's lines. */
+/* The part of the statement log that one session writes. */
 struct statement_lines;
 struct statement_author {
     const char *session; /* 16 hexadecimal digits */

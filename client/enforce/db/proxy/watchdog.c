@@ -12,8 +12,8 @@
 #include "base/clock.h"
 #include "client/enforce/db/proxy/watchdog_wire.h"
 
-/* Buffer limit for unsent orders, at which the watchdog counts as stuck. Orders that the proxy repeats anyway may fill
- * only half of it. */
+/* If unsent orders reach this size, the watchdog counts as stuck. Orders that the proxy repeats periodically may fill
+ * only half of the buffer. */
 #define UNSENT_MAX (4u * 1024 * 1024)
 #define STUCK_TIMEOUT_MS (5 * WATCHDOG_REPORT_MS)
 #define STUCK "the watchdog process that terminates sessions is not responding"

@@ -32,12 +32,15 @@ void watchdog_stop(struct watchdog *watchdog);
 enum watchdog_report_kind {
     WATCHDOG_READY,
     WATCHDOG_NOT_READY,
-    WATCHDOG_SEEN,   /* The backend was found. */
-    WATCHDOG_UNSEEN, /* The backend was not found, and `why` has the reason. The watchdog no longer tracks it. */
-    WATCHDOG_LOST,   /* It cannot be terminated now or has left remnants, as `why` explains. The watchdog retries. */
-    /* Its server was replaced and is unreachable, as `why` explains. The watchdog no longer tracks it. */
+    WATCHDOG_SEEN, /* The backend was found. */
+    /* The backend was not found, and `why` has the reason. The watchdog no longer tracks the session. */
+    WATCHDOG_UNSEEN,
+    /* The backend cannot be terminated now or has left remnants, as `why` explains. The watchdog retries. */
+    WATCHDOG_LOST,
+    /* The session's server was replaced and is unreachable, as `why` explains. The watchdog no longer tracks the
+     * session. */
     WATCHDOG_ABANDONED,
-    WATCHDOG_GONE /* Nothing of it remains. The watchdog no longer tracks it. */
+    WATCHDOG_GONE /* Nothing of the session remains on the server. The watchdog no longer tracks it. */
 };
 typedef void (*watchdog_report_cb)(void *session, enum watchdog_report_kind report, const char *why);
 
@@ -51,11 +54,15 @@ bool watchdog_read_reports(struct watchdog *watchdog, watchdog_report_cb each, b
 bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble);
 
 enum order_kind {
-    ORDER_TRACK,    /* Track a new session. SEEN or UNSEEN follows. It can be terminated between SEEN and GONE. */
-    ORDER_END,      /* Terminate its backend. Its connection then closes, which is not yet proof. */
-    ORDER_LEFT,     /* Its connection has closed, so terminate any remnants. GONE follows, possibly after LOST. */
+    /* Track a new session. The watchdog responds with SEEN or UNSEEN. It can terminate the session between SEEN and
+     * GONE. */
+    ORDER_TRACK,
+    /* Terminate the session's backend. The connection then closes, which does not yet prove that the backend has
+     * exited. */
+    ORDER_END,
+    ORDER_LEFT, /* The session's connection has closed, so terminate any remnants. GONE follows, possibly after LOST. */
     ORDER_CANCEL,   /* Cancel only the running statement. */
-    ORDER_PREPARED, /* It has prepared a transaction, which would outlive it. */
+    ORDER_PREPARED, /* The session has prepared a transaction, which would outlive the session. */
     ORDER_DEADLINE, /* Terminate this session at `until_ms`. */
     ORDER_ALLOW     /* All sessions may continue until `until_ms`. */
 };
@@ -63,10 +70,10 @@ enum order_kind {
 struct order {
     enum order_kind kind;
     bool is_stopping; /* ALLOW: the proxy exits soon */
-    int pid;          /* TAKE: the backend's PID */
+    int pid;          /* TRACK: the backend's PID */
     void *session;    /* The caller's handle for the session, in all orders except ALLOW. */
     union {
-        char id[WATCHDOG_ID_SIZE]; /* TAKE: the session's random ID, which is the suffix of its application_name */
+        char id[WATCHDOG_ID_SIZE]; /* TRACK: the session's random ID, which is the suffix of its application_name */
         int64_t until_ms;          /* ALLOW and DEADLINE: on the clock of clock_boot_ms */
     };
 };

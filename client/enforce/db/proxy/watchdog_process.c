@@ -24,7 +24,7 @@
 #define SOON_MS 20
 /* Time within which a server is expected to restart, or one of several servers to be found again. */
 #define LOST_MS 5000
-/* The sessions of a server that was replaced, and has been unreachable for this long, are abandoned. */
+/* The watchdog abandons the sessions of a server that was replaced and has been unreachable for this time. */
 #define ABANDON_MS (600 * 1000)
 /* Interval between checks for standbys. */
 #define STANDBYS_MS 10000
@@ -42,14 +42,14 @@ enum intent { INTENT_FIND = 1, INTENT_TERMINATE = 2, INTENT_CLEAN_UP = 4, INTENT
 struct backend {
     void *session;
     int pid;       /* 0 if the process is gone, although its prepared transactions may remain. */
-    unsigned role; /* The OID of its role. */
+    unsigned role; /* The OID of the backend's role. */
     int pg_server;
-    unsigned startup_settings; /* Pending actions, from enum wish. */
-    bool prepared;             /* It has prepared at least one transaction. */
+    unsigned startup_settings; /* Pending actions, as INTENT_ flags. */
+    bool prepared;             /* The backend has prepared at least one transaction. */
     bool is_lost_reported;
-    bool in_table; /* It is also visible in this machine's process table. */
+    bool in_table; /* The backend is also visible in this machine's process table. */
     char id[WATCHDOG_ID_SIZE];
-    char since[24];      /* When it was first seen, in seconds by the server's clock. */
+    char since[24];      /* When the backend was first seen, in seconds by the server's clock. */
     int64_t deadline_ms; /* from ORDER_DEADLINE; 0 if there is none */
 };
 
@@ -134,7 +134,8 @@ static void report_lost(struct state *state, struct backend *backend, const char
 struct batch {
     uint32_t from, to;
     char pids[BATCH * 12 + 2];
-    char others[BATCH * WATCHDOG_ID_SIZE + 2]; /* Their roles, or the IDs of backends that have not been found yet. */
+    /* The backends' roles or, for backends that have not been found yet, the IDs of their sessions. */
+    char others[BATCH * WATCHDOG_ID_SIZE + 2];
 };
 
 static bool next_batch(const struct state *state, int pg_server, unsigned startup_settings, struct batch *batch)
@@ -171,8 +172,8 @@ static void clear_stale_pids(struct state *state)
 
 /* --- TAKE: finding new backends ----------------------------------------------------------------------------------- */
 
-/* Each backend is a session leader. An unrelated process with the same PID, for example outside a server's container,
- * rarely is. */
+/* Returns true if this machine appears to run a backend with this PID. Each backend is a session leader, whereas an
+ * unrelated process with the same PID, for example outside the server's container, rarely is. */
 static bool is_in_table(int pid)
 {
     return getsid(pid) == pid;
@@ -219,8 +220,8 @@ static bool has_pending(const struct state *state, unsigned startup_settings)
     return false;
 }
 
-/* Searches for new sessions on the known servers, then on the server that the address leads to now. That is another
- * server after a failover, and may be another one behind a load balancer. */
+/* Searches for new sessions on the known servers, then on the server that the address leads to now. The address leads
+ * to a different server after a failover, and may do so behind a load balancer. */
 static void find_new_backends(struct state *state)
 {
     static const char why[] =
@@ -318,7 +319,7 @@ static void handle_unreachable(struct state *state)
         if ((backend->startup_settings & INTENT_CLEAN_UP) != 0 && backend->in_table && !pg_server->prepares &&
             !is_in_table(backend->pid))
             drop_backend(state, backend, WATCHDOG_GONE, "");
-        /* A successor would scan the new server, so only an operator can resolve this session. */
+        /* A later proxy would scan only the new server, so only an operator can resolve this session's exposure. */
         else if (elsewhere && (backend->startup_settings & INTENT_CLEAN_UP) != 0 &&
                  (state->is_stopping || clock_boot_ms() >= pg_server->lost_ms + ABANDON_MS))
             drop_backend(state, backend, WATCHDOG_ABANDONED, replaced);
@@ -369,7 +370,8 @@ static void cancel_statements(struct state *state)
 
 /* --- Connecting --------------------------------------------------------------------------------------------------- */
 
-/* `server` may list standbys too. Their replication addresses are unknown here, so they are only counted. */
+/* The setting `server` may list standbys too. Their replication addresses are unknown here, so only their number is
+ * compared. */
 static void check_standbys(struct state *state, struct pg_server *pg_server)
 {
     char sql[2048], known[4096] = "";
@@ -483,8 +485,8 @@ static void wait_for_orders(const struct state *state, bool proxy_is_there)
     struct pollfd files[] = {{.fd = proxy_is_there ? state->fd : -1, .events = events}, {.fd = -1, .events = POLLIN}};
     PGconn *server = state->pg_servers.items[state->pg_servers.current].connection;
     if (server != NULL)
-        files[1].fd =
-            PQsocket(server); /* The server announces its shutdown here, and pg_servers_connect handles that. */
+        /* A server announces its shutdown on this socket. pg_servers_connect handles the shutdown. */
+        files[1].fd = PQsocket(server);
     int64_t now_ms = clock_boot_ms(), wait_ms = RETRY_MS;
     if (state->searches)
         wait_ms = SOON_MS;
@@ -498,7 +500,8 @@ static void wait_for_orders(const struct state *state, bool proxy_is_there)
 
 static void isolate_process(int fd)
 {
-    /* This includes the sockets of other watchdogs, which would otherwise never detect the proxy's exit. */
+    /* Close all inherited descriptors. They include the sockets of other watchdogs, which would otherwise never detect
+     * the proxy's exit. */
     (void)close_range(STDERR_FILENO + 1, (unsigned)fd - 1, 0);
     (void)close_range((unsigned)fd + 1, ~0u, 0);
     /* systemd signals all processes, but the watchdog exits only after its proxy. */

@@ -28,13 +28,13 @@ enum finding_kind {
 };
 extern const char *const finding_kinds[FINDING_KINDS];
 
-/* Maximum rows that a statement may return. It exceeds what the cluster stores, so that the most urgent findings can be
- * chosen. */
+/* Maximum rows that a scan's statement may return. It exceeds the number of findings that the cluster stores, so that
+ * the most urgent findings can be chosen. */
 #define FINDINGS_ROWS_MAX (8 * LIMIT_STANDING_FINDINGS_PER_SCAN)
 
 #define STANDING_EXPECTED_SIZE (LIMIT_STANDING_EXPECTED * (LIMIT_DATABASE_NAME + 2))
 
-/* Part of a [database NAME] section. The lists are comma-separated. */
+/* The settings for standing access in a [database NAME] section. The lists are comma-separated. */
 struct standing_settings {
     uint32_t every_ms;
     char expected[STANDING_EXPECTED_SIZE]; /* Accounts whose access is expected, except for superuser privileges. */

@@ -11,8 +11,9 @@
 #define STATEMENT_MAX (1024u * 1024)
 
 /* clang-format off */
-/* Masks of global privileges. NEEDED is what the provisioner requires (PROCESS, SHOW VIEW, CONNECTION ADMIN). POWERS
- * are those that lead to all others (FILE, GRANT OPTION, SUPER, CREATE USER, SET USER). */
+/* Masks of global privileges. NEEDED has those that the provisioner requires (PROCESS, SHOW VIEW, CONNECTION ADMIN).
+ * ADMIN_PRIVILEGES has those with which an account can obtain any other privilege (FILE, GRANT OPTION, SUPER, CREATE
+ * USER, SET USER). */
 #define NEEDED "(1 << 8 | 1 << 22 | 1 << 32)"
 #define ADMIN_PRIVILEGES "(1 << 9 | 1 << 10 | 1 << 15 | 1 << 25 | 1 << 30)"
 #define GLOBAL_RIGHTS                                                                                                  \

@@ -30,9 +30,9 @@ static const char *const statement[] = {
     "db AS (SELECT * FROM pg_database WHERE datname = current_database()),"
     "connects AS (SELECT x.grantee FROM db, aclexplode(coalesce(datacl, acldefault('d', datdba))) x WHERE x.privilege_type = 'CONNECT'),",
 
-    /* All objects with an owner and privileges. PUBLIC may execute a new routine by default. That counts if the routine
-     * runs with its owner's privileges, or with the server's. The latter applies to a language such as C, unless the
-     * routine is part of an extension or a type. */
+    /* Lists all objects with an owner and privileges. PUBLIC may execute a new routine by default, which is a finding
+     * if the routine runs with the privileges of its owner or of the server. A routine in a language such as C counts
+     * as running with the server's privileges, unless it is part of an extension or a type. */
     "routines AS (SELECT p.*, CASE WHEN prosecdef THEN 'SECURITY DEFINER routine' WHEN p.oid >= 16384 AND prokind <> 'a' AND NOT lanpltrusted"
     "    AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_proc'::regclass AND objid = p.oid AND deptype IN ('e', 'i'))"
     "    THEN 'untrusted routine' ELSE 'routine' END AS what FROM pg_proc p JOIN pg_language l ON l.oid = prolang),"

@@ -12,8 +12,8 @@
 /* Interval at which an unchanged result is reported to the cluster, unless scans are less frequent. */
 #define UNCHANGED_REPORT_MS (3600u * 1000)
 #define KEY_SIZE (LIMIT_POLICY + LIMIT_STANDING_ACCOUNT + LIMIT_REASON + 3)
-/* Bytes available for the changes in one report. The rest is for its other fields. Each change has some overhead in
- * addition to its strings. */
+/* Bytes available for the changes in one report. The remaining bytes are for the report's other fields. Each change has
+ * some overhead in addition to its strings. */
 #define CHANGES_BYTES (LIMIT_STANDING_REPORT_BYTES - 2048)
 #define CHANGE_OVERHEAD 32
 
@@ -27,7 +27,8 @@ static void set_problem(struct scan *scan, const char *what, const char *why)
 
 /* --- Leavers ------------------------------------------------------------------------------------------------------ */
 
-/* Queries the next batch of `accounts`, which maps account names to subjects, and advances `*at`. */
+/* Queries the cluster for leavers among the next batch of `accounts`, which maps account names to subjects. Advances
+ * `*at`. */
 static lapse_result add_some_leavers(struct scan *scan, json_t *accounts, void **at, struct lapse_error *error)
 {
     const char *names[LIMIT_STANDING_BATCH], *subjects[LIMIT_STANDING_BATCH];
@@ -158,7 +159,7 @@ lapse_result scan_read_stored(struct scan *scan, struct lapse_error *error)
         if (strcmp(it->resource, now.resource) != 0 || strcmp(it->program, now.program) != 0 ||
             strcmp(it->database, now.database) != 0)
             continue;
-        /* The stored report is current only if the next scan comes within its announced interval. */
+        /* The stored report is current only if the next scan is due within the interval that the report announced. */
         scan->is_current =
             !it->more && it->interval_ms == now.interval_ms && strcmp(it->problem, now.problem) == 0 &&
             list.time_ms - it->reported_ms + standing_settings_of(scan->target)->every_ms < now.interval_ms;
@@ -197,7 +198,8 @@ static size_t find_changes(struct scan *scan, struct lapse_standing_finding *cha
     return n;
 }
 
-/* Returns how many changes fit into one report. If the list is full, removals are sent separately from additions. */
+/* Returns how many changes fit into one report. If the cluster's list of findings is full, removals are sent separately
+ * from additions. */
 static size_t count_batch(const struct lapse_standing_finding *changes, size_t n, bool is_full)
 {
     size_t bytes = 0, i = 0;

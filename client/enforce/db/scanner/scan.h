@@ -12,9 +12,9 @@ struct scan {
     const struct standing_target *target;
     struct lapse_client *client;
     struct findings findings;
-    bool has_scanned; /* `findings` reflect the server, up to the limit. */
+    bool has_scanned; /* The server was scanned, so `findings` is valid, although it may be truncated. */
     char *problem;    /* Why the findings are incomplete, escaped for display; NULL if they are complete. */
-    /* The cluster's state, set by scan_read_stored(). */
+    /* The following members hold what the cluster has stored. scan_read_stored() sets them. */
     json_t *kept;    /* Maps kind, account and detail to {kind, account, detail, expected, first_seen_ms}. */
     bool is_current; /* The last report is recent and matches this scan's summary. */
 };
@@ -31,7 +31,8 @@ lapse_result scan_begin(struct scan *scan, const struct standing_target *target,
 lapse_result scan_read_stored(struct scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the finding's entry in `kept`, or NULL if the cluster does not have it. */
 json_t *scan_find_stored(const struct scan *scan, const struct finding *finding);
-/* Sends the difference. If there is none, sends a report only when one is due. */
+/* Sends the cluster the difference between this scan and the stored findings. If there is no difference, sends a report
+ * only when one is due. */
 lapse_result scan_report(struct scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
 void scan_end(struct scan *scan);
 

@@ -31,7 +31,7 @@ struct scanner {
     struct copy *next; /* New settings that the thread has not applied yet. */
     bool stops;
     bool has_counts, is_complete;
-    /* From the last scan that reached the server. Index [1] counts expected findings. */
+    /* Findings by kind in the last scan that reached the server. Index [1] counts expected findings. */
     uint32_t counts[FINDING_KINDS][2];
 };
 
