@@ -19,7 +19,7 @@ minimal_packages=(
 # The packages that a complete build needs.
 packages=("${minimal_packages[@]}" libmariadb-dev libpam0g-dev libsystemd-dev clang libclang-rt-dev git
   libcriterion-dev python3-grpcio python3-grpc-tools)
-# The packages that the tests need. install_quietly keeps the servers among them from starting.
+# The packages that the tests need. install_quietly prevents the servers in these packages from starting.
 test_packages=(nginx haproxy caddy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox clang-format faketime
   postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
 # The packages that scripts/site needs.
@@ -41,7 +41,7 @@ usage() {
   sed -n '2,/^[^#]/{/^#/s/^# \{0,1\}//p}' "$0"
 }
 
-# Redraws the progress line of run_step until it is killed. show_progress LOG TITLE START
+# Redraws the progress line of run_step until this function's process is killed. show_progress LOG TITLE START
 show_progress() {
   while kill -0 $$ 2>/dev/null; do
     printf '\r\e[K%s... %s(%d s)' "$2" "$(tail -n 1 "$1" | grep -oE '^\[[0-9]+/[0-9]+\] ')" $((SECONDS - $3))

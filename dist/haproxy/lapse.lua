@@ -4,9 +4,9 @@
 --   http-request lua.lapse-check http://127.0.0.1:7480/auth
 --   http-request deny unless { var(txn.lapse) -m str permit }
 --
--- Sets txn.lapse to "permit" or "deny". Also sets txn.lapse_reason, txn.lapse_grant and txn.lapse_host. The latter is
--- the checked host in lower case and without the port, for selecting a backend. The application receives txn.lapse_user
--- as X-Forwarded-User. The client's own headers are not sent to the agent.
+-- Sets txn.lapse to "permit" or "deny". Also sets txn.lapse_reason, txn.lapse_grant and txn.lapse_host.
+-- txn.lapse_host is the checked host in lower case and without the port, for selecting a backend. The application
+-- receives txn.lapse_user as X-Forwarded-User. The client's own headers are not sent to the agent.
 -- The script fails closed: it sets "permit" only after the agent has returned 200. If the agent is down, HAProxy
 -- retries for 3 seconds before it denies the request, or waits for 30 seconds if the agent is suspended. HAProxy 2.6
 -- cannot configure these timeouts, so use a health check to deny requests earlier, as lapse.cfg does.

@@ -274,7 +274,7 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
 
-  # A probe that is down has no metrics of its own.
+  # A prober (`lapse probe`) that is down has no metrics of its own.
   - interval: 1m
     input_series:
       - {series: 'up{job="lapse-probes",instance="probe1"}', values: 1x19 0x60}

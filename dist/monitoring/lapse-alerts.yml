@@ -8,7 +8,7 @@ groups:
   # Availability and performance
   - name: lapse-cluster
     rules:
-      # Nodes that cannot be scraped have no lapse_ready.
+      # A node that cannot be scraped has no lapse_ready metric.
       - alert: LapseClusterDown
         expr: (sum by (cluster) (lapse_ready) or 0 * sum by (cluster) (up{job="lapse-nodes"})) < 1
         for: 1m
@@ -95,7 +95,7 @@ groups:
   # Enforcement of revocations
   - name: lapse-revocations
     rules:
-      # Twice the default of limits.lease-ms-max: by then the lease of an unresponsive enforcement point has expired.
+      # The threshold is twice the default of limits.lease-ms-max, so an unresponsive point's lease has expired by then.
       # A node without a quorum receives no confirmations, so it is excluded.
       - alert: LapseRevocationOpen
         expr: max by (cluster) (lapse_barrier_oldest_seconds * lapse_ready) > 30
@@ -105,7 +105,8 @@ groups:
           summary: An enforcement point has not confirmed a revocation for more than 30 seconds.
           runbook: docs/operations/alerts.md#lapserevocationopen
 
-      # The delay lets a point restart and resolve its own exposure. A node without a quorum has a stale count.
+      # The `for` delay lets an enforcement point restart and resolve its own exposure. A node without a quorum is
+      # excluded, because its count of exposures is stale.
       - alert: LapseExposureOpen
         expr: max by (cluster) (lapse_exposures * lapse_ready) > 0
         for: 5m
@@ -201,7 +202,7 @@ groups:
           summary: The probe repeatedly failed to determine whether this target enforces revocations.
           runbook: docs/operations/alerts.md#lapseprobeinconclusive
 
-      # The second part fires when Prometheus can't scrape the prober.
+      # The second part of the expression fires when Prometheus can't scrape the prober.
       - alert: LapseProbeStale
         expr: time() - (lapse_probe_last_complete_timestamp_seconds or (up{job="lapse-probes"} < 1)) > 900
         for: 5m
@@ -393,8 +394,8 @@ groups:
           summary: The disk of this node's audit database is full. If most nodes are affected, the cluster rejects new grants.
           runbook: docs/operations/alerts.md#lapseauditfull
 
-      # These three fire until the node is restarted: the database may be verified before the first scrape,
-      # and increase() would miss that change.
+      # The next three alerts fire until the node is restarted. They do not use increase(), which would miss a fault
+      # that the node finds in its audit database before the first scrape.
       - alert: LapseAuditCorrupt
         expr: lapse_audit_corrupt_total > 0
         labels: {severity: critical}

@@ -20,8 +20,8 @@ rules:
     approval: {automatic: true}
     limits: {concurrent: 3, requests: 20, resources: 5, window: 15m, cool_down: 10s, excess: hold}
     token: bound
-    # An AI agent may delegate part of its access to helpers, which cannot delegate further. A delegated grant is bound
-    # to the helper.
+    # An AI agent may delegate part of its access to other AI agents, which cannot delegate further. A delegated grant
+    # is bound to the AI agent that receives it.
     delegation: {depth: 1, to: [spiffe://example.org/helper/*]}
 
   - name: deploy

@@ -11,7 +11,8 @@
  * (closer.h) closes that connection when access is revoked or expires.
  *
  * There is one thread for HTTP, one for metrics, the main thread for gRPC and signals, a few workers for waiting
- * checks, and the guard's thread. A check that does not wait takes no lock that is held for long. */
+ * checks, and the guard's thread. A check that does not wait for the cluster acquires only locks that are held
+ * briefly. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_AGENT_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_AGENT_H
 

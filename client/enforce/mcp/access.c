@@ -1,7 +1,8 @@
 /* The life cycle of an access request (struct mcp_ask). access_internal.h has its state diagram.
  *
- * Only the guard permits a tool call, on the loop, in the same step that invokes the callback. A worker's result only
- * selects the grant to try. No revocation can therefore occur between the check and the start of the session. */
+ * Only the guard permits a tool call, on the loop, in the same step that invokes the callback. A worker only selects
+ * the grant that the guard then checks. No revocation can therefore occur between the check and the start of the
+ * session. */
 #include "client/enforce/mcp/access.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* Decides whether the gateway forwards a tool call, and filters lists of tools. An "ask" is one such pending decision.
+/* Decides whether the gateway forwards a tool call, and filters lists of tools. An "ask" is one pending decision.
  *
  *   mcp_access_ask --> mapping --> guard --allows--> (a use is spent) --> sessions begin --> permit
  *                                    '--no grant--> request one from the cluster --> wait --> as above, or a refusal

@@ -1,4 +1,5 @@
-/* Caches state for each AI agent. The cache permits nothing, and evicting an entry costs one query to the cluster. */
+/* Caches state for each AI agent. The cache is never the basis of a permit, and evicting an entry costs only one query
+ * to the cluster. */
 #include <stdlib.h>
 
 #include "base/check.h"

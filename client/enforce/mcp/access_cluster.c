@@ -5,8 +5,9 @@
  *           --denied earlier--> "DENIED", until the AI agent has received that denial and gives another reason
  *           --otherwise--> Request, for the AI agent and as the rule requires --> one of the above, or "REFUSED"
  *
- * A request that will be refused is still sent, because the cluster records refusals and a task's decisions depend on
- * them. Each message states that the call was not made, what happened, and the next step. */
+ * A request that will be refused is still sent, because the cluster records refusals and they affect its later
+ * decisions for the AI agent's task. Each message states that the call was not made, what happened, and the next
+ * step. */
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -256,7 +257,8 @@ static bool refuse_if_denied(struct mcp_ask *ask, const struct lapse_access_prev
 static bool refuse_if_incomplete(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
 {
     const struct mcp_agent *agent = &ask->agent;
-    /* A request that needs manual approval always needs a reason, because an approver reads it. */
+    /* An approver needs a reason. A request that the cluster only diverts to manual approval is exempt, because the
+     * approver sees it in any case. */
     const bool needs_reason =
         access_preview->needs_justification ||
         (access_preview->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL && !access_preview->needs_manual_approval);

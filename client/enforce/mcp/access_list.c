@@ -1,6 +1,6 @@
 /* Filters a server's tools, prompts and resources to those that an AI agent has access to or may request.
  *
- * A list permits nothing. Each call is checked individually, whether or not its tool was listed. */
+ * An entry in a list gives no access. Each call is checked individually, whether or not its tool was listed. */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -5,8 +5,8 @@
  *   AI agent <-- a front end <--mcp_front_ops----- core <--mcp_server_*---- the back end <-- server
  *
  * A *session* is one AI agent's conversation with the server. A *call* is one request in a session, from its arrival
- * until nothing more can be learned about it. A call that reads data or acts is also a guard session. The core numbers
- * all requests itself, so the server never sees an ID that an AI agent chose.
+ * until its outcome is known or can no longer be determined. A call that reads data or acts is also a guard session.
+ * The core numbers all requests itself, so the server never sees an ID that an AI agent chose.
  *
  * Everything runs on the point's loop. The core never calls back into a front end while that front end is calling it,
  * except for `dismiss`. Neither side may call the core from within one of its ops, unless the op allows it or the

@@ -204,7 +204,7 @@ static bool forward_message(struct mcp_session *session, struct mcp_call *call, 
 void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text)
 {
     json_t *message = mcp_message_read(text), *id = json_object_get(message, "id");
-    /* Drop a request whose ID is an object or an array. A refusal would echo that ID, which JSON-RPC does not allow. */
+    /* Drop a message whose ID is an object or an array. JSON-RPC forbids that, and a refusal would echo the ID. */
     if (json_is_object(id) || json_is_array(id)) {
         session->core->messages_dropped++;
     } else if (json_is_string(json_object_get(message, "method"))) {

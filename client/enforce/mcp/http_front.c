@@ -427,8 +427,8 @@ static json_t *build_headers(const struct http_connection *http, struct mcp_mess
     char *encoded = header_value_encode(message->name);
     CHECK(json_object_set_new(message->headers, "mcp-name", json_string(encoded)) == 0);
     free(encoded);
-    /* Forward the Mcp-Param- headers unchecked. Only the server's tool definition says which arguments they mirror, and
-     * this protocol version requires the server to compare them. */
+    /* Forward the Mcp-Param- headers unchecked. Only the server's tool definition specifies which arguments they
+     * mirror, and this protocol version requires the server to compare them. */
     json_object_foreach (http->headers, key, value)
         if (strncmp(key, "mcp-param-", 10) == 0)
             CHECK(json_object_set(message->headers, key, value) == 0);

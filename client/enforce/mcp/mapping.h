@@ -4,8 +4,8 @@
  *   prompts/get     mcp/SERVER/@prompts/NAME          get
  *   resources/read  mcp/SERVER/@resources/SCHEME/...  read
  *
- * Each object has one resource, however it is spelled. A spelling that a server could read as another name is
- * rejected. */
+ * Each tool, prompt or URI maps to one resource, however its name is spelled. A spelling that a server could read as
+ * another name is rejected. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_MAPPING_H
 #define LAPSE_CLIENT_ENFORCE_MCP_MAPPING_H
 

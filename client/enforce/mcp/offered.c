@@ -1,8 +1,8 @@
 /* Looks up whether the server offers the tool or prompt of a call that the cluster will refuse.
  *
- * A refusal puts the AI agent's task on hold, which is wrong for a mistyped name. The gateway lists the names itself,
- * because the AI agent may not have, and because a cached list could be outdated. Only a complete list proves that a
- * name is unknown, so a name counts as offered after any failure. */
+ * A refusal puts the AI agent's task on hold, which is too severe for a mistyped name. The gateway requests the
+ * server's list itself, because the AI agent may not have requested it, and because a cached list could be outdated.
+ * Only a complete list proves that a name is unknown, so a name counts as offered after any failure. */
 #include <strings.h>
 
 #include "base/check.h"

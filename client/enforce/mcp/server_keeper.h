@@ -1,11 +1,12 @@
-/* The supervisor supervises one server that uses standard input. It starts COMMAND, and detects when all its descendants
- * are dead.
+/* A supervisor process runs one MCP server that uses standard input. It starts COMMAND, and detects when all its
+ * descendants are dead.
  *
  *   gateway --starts `lapse` as "lapse-keeper"--> front --- supervisor --- COMMAND --- its children  (client/lib/program/supervisor.h)
  *      '----------------------- one page of shared memory -------'
  *
- * It terminates all of them on SIGTERM, when COMMAND exits, when the gateway dies, and when the gateway is frozen past
- * `until_ms`. It is executed as a new program and not merely forked, because the gateway has threads and keys. */
+ * The supervisor terminates all of COMMAND's processes on SIGTERM, when COMMAND exits, when the gateway dies, and when
+ * the gateway is frozen past `until_ms`. It is executed as a new program and not merely forked, because the gateway has
+ * threads and keys. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_SERVER_KEEPER_H
 #define LAPSE_CLIENT_ENFORCE_MCP_SERVER_KEEPER_H
 

@@ -1,4 +1,5 @@
-/* One file for each server that the gateway has started, by which a later gateway verifies that its processes are dead.
+/* One file for each server that the gateway has started, by which a later gateway verifies that the server's processes
+ * are dead.
  *
  * The gateway creates and locks the file, and only the two supervisors (server_keeper.h) inherit the lock. A supervisor fills the
  * file before it starts COMMAND, and empties it when all processes are dead. A scan therefore finds one of three states:

@@ -2,7 +2,8 @@
  *
  *   main thread: signals, systemd      one thread per target: round, pause, round, ...      HTTP: /metrics
  *
- * Targets of the same resource take turns. An unresponsive server delays only those targets. */
+ * Targets of the same resource are probed one at a time. An unresponsive server delays only the targets of its
+ * resource. */
 #ifndef LAPSE_CLIENT_ENFORCE_PROBE_PROBE_H
 #define LAPSE_CLIENT_ENFORCE_PROBE_PROBE_H
 

@@ -246,9 +246,9 @@ static bool has_other_grant(struct round *round)
     return true;
 }
 
-/* Returns true if the path admits the prober without a grant. An earlier round may have been interrupted before its
- * revocation reached all points, so an admission counts only after the revocation of a newer grant has been enforced,
- * which also enforces the earlier revocation. */
+/* Returns true if the path may admit the prober without a grant. An earlier round may have been interrupted before its
+ * revocation reached all points, so an admission is a fault only after the revocation of a newer grant has been
+ * enforced, which also enforces the earlier revocation. */
 static bool is_open_to_all(struct round *round, const char *way, const char *address, struct probe_response *answer)
 {
     struct lapse_error error;

@@ -5,8 +5,9 @@
  *                                                                                        |             |
  *                                               liblapse's thread reads the response ----+    admitted now: a violation
  *
- * Only this process's boot clock is read, and only attempts that started after the response was read count. Clocks of
- * different machines are never compared. The deadline is derived from a difference of cluster times. */
+ * Only this process's boot clock is read, and an admitted attempt is a violation only if it started after the cluster's
+ * confirmation was read. Clocks of different machines are never compared. The deadline is derived from a difference of
+ * cluster times. */
 #ifndef LAPSE_CLIENT_ENFORCE_PROBE_ROUND_H
 #define LAPSE_CLIENT_ENFORCE_PROBE_ROUND_H
 
@@ -36,8 +37,8 @@ struct round_result {
     uint32_t broken;
     bool bypass;      /* An access path was open without a grant. */
     bool left_behind; /* A statement of an earlier round was still running. */
-    /* Time from the request until access was allowed, and from the revocation or deadline until it was denied; -1 if
-     * not measured. */
+    /* Time from the first attempt with a grant until access was allowed, and from the revocation or deadline until it
+     * was denied; -1 if not measured. */
     int64_t opened_us, closed_us;
     char finding[ROUND_FINDING_SIZE]; /* The first fault, the reason for an inconclusive result, or "". */
 };

@@ -1,4 +1,5 @@
 /* Tracks the TCP connections on which a proxy has admitted requests, and closes them when access is revoked or expires.
+ * A "tie" links a connection to the grant that allowed a request on it.
  *
  *   permitted --> find the socket --> tie it to the grant (a session at the guard) --> 200
  *   access is lost --> on_terminate_session --> the closer closes the socket --> the guard reports to the cluster
@@ -8,8 +9,8 @@
  * accumulate, one per grant.
  *
  * A request is also tied if its connection cannot be identified (the proxy does not report it, HTTP/3, or a proxy in
- * another network namespace). Its session is abandoned when it loses access. A connection that cannot be closed is an
- * exposure until a retry succeeds.
+ * another network namespace). When that request loses access, its session is abandoned, because the agent cannot close
+ * it. A connection that cannot be closed is an exposure until a retry succeeds.
  *
  * A Multipath TCP connection outlives its subflows (sockets.h). It is therefore an exposure until the kernel drops it,
  * and each retry closes the subflows that the client has added.

@@ -1,9 +1,9 @@
 /* Finds, lists and closes this machine's TCP sockets with sock_diag(7). A socket is identified by the addresses of both
  * ends and by its cookie, which the kernel never reuses.
  *
- * If a connection does not exist, the kernel returns the listener on its local address instead. This distinguishes a
- * closed connection from one that was never in this network namespace. After opening, only write(2) and read(2) are
- * used, so this works in a confined process. Not thread-safe.
+ * If a connection does not exist, the kernel returns the listener on its local address instead. A closed connection
+ * thus differs from a connection in another network namespace, which has no listener here. After opening, only write(2)
+ * and read(2) are used, so the functions work in a process that seccomp confines. Not thread-safe.
  *
  * A Multipath TCP connection is one socket of the proxy with any number of TCP subflows. It keeps the addresses of its
  * first subflow even after that is closed. The kernel can destroy only subflows, and the peer can add new ones until the

@@ -1,5 +1,5 @@
 /* Records the known programs for the next agent, which would otherwise confirm terminations that it cannot verify. Each
- * program has a file with its name. Files from an earlier boot are void, because their processes are gone. */
+ * program has a file that is named after it. Files from an earlier boot are void, because their processes are gone. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_PROGRAMS_PROGRAM_FILES_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_PROGRAMS_PROGRAM_FILES_H
 

@@ -1,9 +1,10 @@
 /* Terminates the processes of sessions and verifies that they are gone. See local_sessions.h.
  *
  * If a session has a cgroup, the kernel tracks its processes. Otherwise the client is a subreaper
- * (PR_SET_CHILD_SUBREAPER): orphans become its children, so all processes remain its descendants while it lives. It
- * would exit with its shell, and its adopted processes would then move to init, where they cannot be found. The client
- * is therefore stopped before the other processes get their first signal, and resumed when all of them are dead. */
+ * (PR_SET_CHILD_SUBREAPER): orphans become its children, so all processes remain its descendants while it lives. The
+ * client would exit with its shell, and its adopted processes would then move to init, where they cannot be found. The
+ * client is therefore stopped before the other processes get their first signal, and resumed when all of them are
+ * dead. */
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>

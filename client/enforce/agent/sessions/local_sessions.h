@@ -17,9 +17,9 @@
  * the client has exited. Until then the client could still start a process, or save an edited file (sudoedit does so
  * after closing the session).
  *
- * A process that a check has admitted is expected to open a session. If it is alive and has not done so, its PAM
- * service may lack the session line, and its activity is untracked. A revocation during that time therefore fails,
- * unless the process exits soon.
+ * A process that a check has admitted is expected to open a session. If that process is alive and has no session, its
+ * PAM service may lack the session line, and its activity is untracked. A revocation therefore fails while the process
+ * has no session, unless the process exits soon.
  *
  * Processes that remain after the client closes the session may be intentional, such as a service that was started by
  * hand. They are not terminated, but the session is not reported as closed while they run. Users get a warning on their

@@ -1,5 +1,5 @@
-/* Finds PAM services that admit users without a grant while other services require one. Each such service bypasses the
- * others. */
+/* Finds PAM services that admit users without a grant while other services require one. A user can bypass Lapse through
+ * any of these services. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_PAM_SERVICES_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_PAM_SERVICES_H
 

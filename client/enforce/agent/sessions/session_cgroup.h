@@ -3,8 +3,9 @@
  * A child stays in its parent's cgroup even after it is orphaned, and only root can leave. An empty cgroup therefore
  * proves that a session is terminated, and one write kills all its processes, however fast they fork.
  *
- * The cgroup is created below the client's previous one. A login's limits thus also apply to its sudo commands, and
- * systemd terminates both with the login. See docs/design/enforcement.md#shell-sessions. */
+ * The cgroup is created below the previous cgroup of the process that opens the session (its client). A login's limits
+ * thus also apply to its sudo commands, and systemd terminates both with the login. See
+ * docs/design/enforcement.md#shell-sessions. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_SESSION_CGROUP_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_SESSIONS_SESSION_CGROUP_H
 

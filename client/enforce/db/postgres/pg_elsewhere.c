@@ -1,8 +1,8 @@
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 
-/* Three kinds of replication clients are excluded. A logical subscriber is a separate database with its own roles. A
- * base backup serves no queries. Neither does pg_receivewal, whose replies never contain a replay position. A client
- * that has not replied yet may be a standby. */
+/* The query excludes three kinds of replication clients that are not standbys. A logical subscriber is a separate
+ * database with its own roles. A base backup serves no queries. Neither does pg_receivewal, whose replies never contain
+ * a replay position. A client that has not replied yet may be a standby. */
 const char pg_other_standbys[] =
     "select regexp_replace(concat(coalesce(nullif(r.application_name, ''), 'standby'),"
     " ' (' || host(r.client_addr) || ')'), '[[:cntrl:]]', '?', 'g') from pg_catalog.pg_stat_replication r"

@@ -1,7 +1,7 @@
 /* SQL queries that find where a role's access can continue outside the sessions that one PostgreSQL server lists: on
  * its standbys, on another server behind the same address, or in a prepared transaction, which has no session.
  *
- * The caller decides how and when to run them. Any role may do so, but without pg_read_all_stats the server hides
+ * The caller decides how and when to run them. Any role may run them, but without pg_read_all_stats the server hides
  * addresses, and whether a replication client is a standby or only archives the WAL. Each result row is one string for
  * use in a message. Control characters in it are replaced. It may be long, because a gid has up to 200 bytes. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_ELSEWHERE_H

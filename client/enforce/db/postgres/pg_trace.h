@@ -28,7 +28,7 @@
 /* Maximum total size of the strings stored for one connection. */
 #define PG_TRACE_KEPT_MAX (2u * 1024 * 1024)
 /* Maximum number of steps without a response. A server buffers at most 8 KiB of responses, each at least 5 bytes long.
- * It has therefore responded to some of these steps, and pausing the client cannot deadlock. */
+ * At this limit, it has therefore sent some responses, and pausing the client cannot deadlock. */
 #define PG_TRACE_AHEAD_MAX 2048u
 
 struct pg_statement {

@@ -1,5 +1,5 @@
 /* The active grants in the point's scope, as the guard reports them. Only the guard decides what they allow. This index
- * only shows which subjects are worth checking, and until when. */
+ * only shows which subjects to check, and when their grants expire. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_ACTIVE_GRANTS_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_ACTIVE_GRANTS_H
 

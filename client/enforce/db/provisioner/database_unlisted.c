@@ -1,9 +1,10 @@
-/* Roles that an absent instance may have given, but that the server does not list as the provisioner's. The instance may
- * have crashed after its REVOKE, or an operator may have revoked the role by hand. The account's connections, or a second
- * GRANT, can keep such a role usable.
+/* Handles roles that an earlier provisioner process (an absent instance) may have given, but that the server does not
+ * list as the provisioner's. The instance may have crashed after its REVOKE, or an operator may have revoked the role
+ * by hand. The account's connections, or a second GRANT, can keep such a role usable.
  *
  * The instance may also have refused the account, and the cluster does not record that. So the provisioner terminates the
- * access only if it would give the role to the account now. It observes any other account without changing anything:
+ * access only if it would give the role to the account now. For any other account, it only observes the server and
+ * changes nothing:
  *
  *   UNLISTED --an active grant has given the role again--> gone: that access covers the connections
  *            --the account may get the role--> ENDING

@@ -1,6 +1,6 @@
 /* Manages roles on MariaDB through SQL. An account is a user name with one or more hosts, which all get the role
  * together. The server does not record who granted a role, so any account that has a managed role without the admin
- * option may have it from the provisioner. */
+ * option may have received it from the provisioner. */
 #include <errmsg.h>
 #include <mysql.h>
 #include <stdarg.h>

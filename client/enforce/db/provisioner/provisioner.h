@@ -6,9 +6,9 @@
  *             --on_terminate_session--> database_end.c: removes them --+--> postgresql.c, mariadb.c, exec.c
  *                                       origin.c: determines whether a role on the server came from a grant
  *
- * The server sends it no checks, so it must actively remove roles, also when its own lease expires. It terminates
- * sessions only while it runs, and registers accordingly. After a crash, the next provisioner finds the leftover roles
- * on the server. */
+ * The server never checks access with the provisioner, so the provisioner must actively remove roles, also when its own
+ * lease expires. It registers with the cluster as a point that terminates sessions only while it runs. After a crash,
+ * the next provisioner finds the leftover roles on the server. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_PROVISIONER_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_PROVISIONER_H
 

@@ -61,7 +61,7 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
     TAILQ_FOREACH (role, &roles->all, entry)
         if (role->failed_us == 0 && strcmp(role->grant, grant) == 0 && strcmp(role->role, name) == 0)
             break;
-    if (role == NULL) { /* The session is not tracked yet. */
+    if (role == NULL) { /* This grant and role are not tracked yet. */
         role = mem_calloc(1, sizeof *role);
         (void)snprintf(role->grant, sizeof role->grant, "%s", grant);
         (void)snprintf(role->role, sizeof role->role, "%s", name);

@@ -4,7 +4,8 @@
  *
  *   login --> open --loses access--> failed, with the SQL that fixes the role --a later scan succeeds--> verified
  *
- * A scan (scan.h) succeeds only if no role accepts passwords, so it also covers the sessions of an earlier process. */
+ * A scan (scan.h) succeeds only if no role accepts passwords, so a successful scan also resolves the failures that an
+ * earlier proxy process reported. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_OPEN_ROLES_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_OPEN_ROLES_H
 

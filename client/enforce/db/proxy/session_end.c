@@ -6,8 +6,8 @@
  *     --> session_on_watchdog_report(GONE): the guard session is closed, which confirms the revocation
  *
  * A closed connection proves nothing, because its statement may still be running on the server. Only the watchdog's
- * report counts. For the same reason, a session is not started unless the watchdog finds it on the server, because it
- * could not be terminated otherwise. */
+ * report counts. A session does not start unless the watchdog finds it on the server, because the watchdog could not
+ * terminate it otherwise. */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -4,12 +4,12 @@
  *    "log_id":"695f0c2e.1267","application":"psql","grant":"01J...","statement":"select $1","us":180,
  *    "result":"SELECT 1","missing":["values"]}
  *
- * The session's final audit record contains a digest of its lines, so that changing or removing them is detectable. It
- * also counts what the lines omit. A failed write terminates the session, because a user who fills the disk must not
- * continue unlogged. No new session is admitted until writes succeed again.
+ * The session's final audit record contains a digest of its lines, so that changing or removing them is detectable. The
+ * record also counts the statements and values that the lines omit. A failed write terminates the session, because a
+ * user who fills the disk must not continue unlogged. No new session is admitted until writes succeed again.
  *
- * Each person has a quota that refills over time. Once half of it is used, repetitions of the previous statement are
- * only counted ("again"). Once all of it is used, every statement is only counted ("skipped"). */
+ * Each person has a quota of log bytes that refills over time. Once half of it is used, repetitions of the previous
+ * statement are only counted ("again"). Once all of it is used, every statement is only counted ("skipped"). */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_STATEMENT_LOG_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_STATEMENT_LOG_H
 

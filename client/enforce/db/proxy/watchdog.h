@@ -9,9 +9,9 @@
  * terminated, because a pooler, a load balancer or a failover has intervened. A session is terminated when its backend
  * is gone, not when its connection is closed.
  *
- * It terminates all sessions when the proxy dies, because a running statement would continue without a client, and
- * commit. While the proxy is frozen, it enforces the last limits that it has received (ORDER_ALLOW and ORDER_DEADLINE).
- * It is forked before the proxy starts threads or reads any external input. */
+ * The watchdog terminates all sessions when the proxy dies, because a running statement would continue without a
+ * client, and commit. While the proxy is frozen, it enforces the last limits that it has received (ORDER_ALLOW and
+ * ORDER_DEADLINE). The watchdog is forked before the proxy starts threads or reads any external input. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_WATCHDOG_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_WATCHDOG_H
 

@@ -5,7 +5,8 @@
 
 #include "client/enforce/db/proxy/watchdog.h"
 
-/* Interval of the watchdog's status reports. After a few seconds without a report, it counts as stuck. */
+/* Interval of the watchdog's status reports. After five intervals without a report, the proxy treats the watchdog as
+ * stuck. */
 #define WATCHDOG_REPORT_MS 1000
 
 struct watchdog_report {
