@@ -257,8 +257,7 @@ static bool refuse_if_denied(struct mcp_ask *ask, const struct lapse_access_prev
 static bool refuse_if_incomplete(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
 {
     const struct mcp_agent *agent = &ask->agent;
-    /* An approver needs a reason. A request that the cluster only diverts to manual approval is exempt, because the
-     * approver sees it in any case. */
+    /* A request for approval needs a reason, unless it needs an approver only because a limit was exceeded. */
     const bool needs_reason =
         access_preview->needs_justification ||
         (access_preview->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL && !access_preview->needs_manual_approval);

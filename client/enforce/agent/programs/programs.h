@@ -5,7 +5,7 @@
  *   POST /v1/check            ---->    permitted: the connection becomes a guard session under the allowing grant
  *                                      ... access is revoked or expires: on_terminate_session
  *   closes the connection     <----    the stream sends the connection's name and the reason
- *   POST /v1/connections      ---->    the session is closed. The program must send this
+ *   POST /v1/connections      ---->    the session is closed only after this confirmation
  *
  * A program is identified by its name, and each of its runs by an ID:
  *
