@@ -52,7 +52,7 @@
 
 struct slot {
     _Atomic(int64_t) permit_began_ns, permit_ended_ns; /* Start and end of the latest permitting check. */
-    _Atomic(int64_t) permit_began_boot_ns;             /* The same start on CLOCK_BOOTTIME. */
+    _Atomic(int64_t) permit_began_boot_ns;             /* Start of the latest permitting check, on CLOCK_BOOTTIME. */
     _Atomic(int64_t) asked_ns;                         /* Start of the latest check that has returned. */
     _Atomic(uint64_t) permits, denials;
     uint64_t unused[2];

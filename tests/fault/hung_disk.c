@@ -1,5 +1,5 @@
-/* Preloaded into a node: while the file $HUNG_DISK exists, nothing that is synced comes back. While
- * $SLOW_DISK exists, each sync takes 0.3 s. */
+/* A library that tests preload into a node to simulate a faulty disk. While the file $HUNG_DISK exists, every sync call
+ * blocks. While the file $SLOW_DISK exists, each sync call takes 0.3 s. */
 #include <dlfcn.h>
 #include <stdlib.h>
 #include <time.h>

@@ -40,7 +40,8 @@ static void make_maps(void)
     set_map_key("rest", "action.*", "read");
 }
 
-/* Checks that the resource is not a pattern, and is below web/whole in every encoding. All maps lead there. */
+/* Checks that the resource is not a pattern, and is below web/whole in every encoding. All maps of this fuzzer produce
+ * resources below web/whole. */
 static void check_question(const struct agent_check_request *question)
 {
     struct slice resource = slice_str(question->resource);

@@ -137,7 +137,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_round_trip(&command);
     struct store *store = seeded_store();
     apply_command(store, &command, 2000);
-    if (command.type == COMMAND_REPORT_EXPOSURES) /* Complete the barrier with the reported exposures. */
+    /* Complete the barrier, so that its outcome includes the exposures that the fuzzed command has reported. */
+    if (command.type == COMMAND_REPORT_EXPOSURES)
         apply_command(store,
                       &(struct command){.type = COMMAND_DEREGISTER_POINT,
                                         .deregister_point = {.instance = {{1}}, .cause = POINT_END_LEASE_EXPIRED}},

@@ -5,7 +5,8 @@
 
 #define FUZZ_ACTIVE_GRANT 4
 #define FUZZ_BARRIER 14u
-/* The exposure of an ended instance at the same location as instance 1. */
+/* ID of an exposure in the fuzzer's store. It belongs to a deregistered point instance that guarded the same location
+ * as instance 1. */
 #define FUZZ_EXPOSURE 17u
 
 /* SHA-256 of the key of "user:dev6", who is logged in by the issuer "corp" as "00u1". */

@@ -18,7 +18,7 @@
 #define OPEN_CALL                                                                                                      \
     "\0\0\156\1\4\0\0\0\1" REQUEST FIELD("\5:path", "\17/test.Echo/Chat")                                              \
         FIELD("\14content-type", "\20application/grpc") FIELD("\2te", "\10trailers")
-/* The same for a Watch call in JSON. */
+/* HEADERS of stream 1 for a Watch call in JSON, encoded like OPEN_CALL. */
 #define OPEN_JSON                                                                                                      \
     "\0\0\150\1\4\0\0\0\1" REQUEST FIELD("\5:path", "\26/lapse.v1.Grants/Watch")                                       \
         FIELD("\14content-type", "\20application/json")

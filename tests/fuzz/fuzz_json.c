@@ -102,7 +102,8 @@ static void try_chat(struct slice bytes, bool is_message, enum hook_kind kind)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    uint8_t *exact = mem_alloc(size + 1); /* The sanitizer detects a read past its end. */
+    /* With a separate copy of the input, the sanitizer detects a read past its end. */
+    uint8_t *exact = mem_alloc(size + 1);
     if (size > 0)
         memcpy(exact + 1, data, size);
     bool is_message = try_message(slice_of(exact + 1, size));

@@ -53,7 +53,8 @@ static void walk_rest(const struct lease_frame *frame)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct lease_frame frame;
-    uint8_t *exact = mem_alloc(size > 0 ? size : 1); /* The sanitizer detects a read past its end. */
+    /* With a separate copy of the input, the sanitizer detects a read past its end. */
+    uint8_t *exact = mem_alloc(size > 0 ? size : 1);
     if (size > 0)
         memcpy(exact, data, size);
     struct slice bytes = slice_of(exact, size);

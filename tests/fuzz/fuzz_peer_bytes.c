@@ -158,7 +158,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     };
     if (size == 0)
         return 0;
-    uint8_t *exact = mem_alloc(size - 1); /* The sanitizer detects a read past its end. */
+    /* With a separate copy of the input, the sanitizer detects a read past its end. */
+    uint8_t *exact = mem_alloc(size - 1);
     memcpy(exact, data + 1, size - 1);
     decoders[data[0] % FUZZ_PEER_DECODERS](slice_of(exact, size - 1));
     free(exact);

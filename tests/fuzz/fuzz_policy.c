@@ -58,7 +58,7 @@ static void check_rule(const struct policy *policy, const struct policy_rule *ru
     struct lapse_error error = {0};
     lapse_result result = policy_decide(&policy, 1, &request, NULL, &decision, &error);
     terms.requester = request.requester;
-    /* policy_still_allows must agree with a new decision, because no limits apply offline. */
+    /* policy_still_allows must agree with a new decision, because this test applies no usage limits to the decision. */
     CHECK(policy_still_allows(policy, &terms) == lapse_is_ok(result));
     CHECK((decision.rule != NULL) == lapse_is_ok(result) && error.code == result.code);
     CHECK(decision.rule == NULL || (!decision.rule->deny && !decision.needs_manual_approval));

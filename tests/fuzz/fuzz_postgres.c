@@ -19,7 +19,7 @@ struct connection {
     struct pg_frames client, server;
     struct buf told;
     int64_t now_us;
-    bool over; /* The client has sent data that the trace cannot follow. */
+    bool over; /* The client has sent data that the statement tracer (pg_trace) cannot interpret. */
 };
 
 static void try_opening(struct slice bytes)

@@ -106,7 +106,7 @@ ReportHook(POST_FINI)(struct criterion_test_stats *stats)
     n_torn_down++;
 }
 
-/* Criterion's --timeout only shortens the timeouts that tests declare. */
+/* Sets a timeout for each test that declares none, because Criterion's --timeout only shortens declared timeouts. */
 static void set_default_timeouts(struct criterion_test_set *tests)
 {
     FOREACH_SET (struct criterion_suite_set *suite, tests->suites) {
@@ -121,7 +121,7 @@ static void set_default_timeouts(struct criterion_test_set *tests)
 
 static int run_tests(struct criterion_test_set *tests)
 {
-    /* Meson runs the programs in parallel instead. */
+    /* Tests run one at a time. Meson runs the test programs in parallel instead. */
     if (criterion_options.jobs > 1) {
         fputs("cannot run tests in parallel, because Criterion 2.4 then loses timeouts; omit --jobs\n", stderr);
         return EXIT_FAILURE;

@@ -64,7 +64,7 @@ static void on_count(struct grpc_call *call, struct slice message)
     continue_count(call);
 }
 
-/* Counts a stream as open at its first message or half-close. The call's data marks that it has been counted. */
+/* Counts a stream as open at its first message or half-close. A call that has been counted has non-NULL call data. */
 static void chat_begins(struct grpc_call *call)
 {
     if (grpc_call_data(call) != NULL)
@@ -77,7 +77,7 @@ static void on_chat(struct grpc_call *call, struct slice message)
 {
     chat_begins(call);
     struct blob *blob = blob_new(message);
-    (void)grpc_call_send(call, blob); /* The client reads while it sends. */
+    (void)grpc_call_send(call, blob); /* The result is ignored, because the client reads while it sends. */
     blob_unref(blob);
 }
 

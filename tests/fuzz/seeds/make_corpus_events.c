@@ -310,7 +310,8 @@ static void seed_probe_report(struct scenario *scenario)
     apply_and_seed(scenario, "report-probe", fixture_report_probe("user:ops", &report));
 }
 
-/* Starts two tasks. One, with a helper and a refusal, remains for the snapshot; the other is revoked. */
+/* Starts two AI agent tasks. One has a helper agent and a refused request, and remains for the snapshot. The other task
+ * is revoked. */
 static void seed_tasks(struct scenario *scenario)
 {
     struct policy_rule rule = governed_rule("agents", "mcp/*");
@@ -397,8 +398,8 @@ static void seed_changes(struct scenario *scenario, struct policy_rule *rule)
     apply_and_seed(scenario, "apply-changes", fixture_changes(scenario->store, singles, 2));
 }
 
-/* Two users lose their role at once, which exceeds the threshold. The resulting holds are confirmed, dismissed and left
- * open. */
+/* Removes a role from two users at once, which exceeds the limit for automatic revocations. Each time, the revocations
+ * wait in a hold for an operator. The holds are confirmed, dismissed and left open. */
 static void seed_holds(struct scenario *scenario)
 {
     static const uint8_t one_mover[] = {1 << 3, 1};

@@ -205,7 +205,8 @@ static void seed_client_talks(void)
 
 #define FRAME(length, type, flags, stream) "\0\0" length type flags "\0\0\0" stream
 
-/* Writes frames for the call that the fuzzer opens as stream 1. A well-behaved client sends few of them. */
+/* Writes frames for the call that the fuzzer opens as stream 1. Most are frames that a well-behaved client would not
+ * send. */
 static void seed_frames(void)
 {
     static const struct {

@@ -1,4 +1,4 @@
-/* Seeds of lease frames: one of each kind with all its fields, and the smallest. */
+/* Seeds of lease frames: one frame of each kind with all its fields, and the smallest possible frame. */
 #include "node/leases/lease_frame.h"
 #include "tests/fuzz/seeds/make_corpus.h"
 

@@ -323,8 +323,8 @@ static struct command session_command(uint64_t number, uint64_t instance, uint64
                                                      .session = fixture_random_id(number)}};
 }
 
-/* Returns a store with enforcement points in each state, open and completed barriers, receipts of all levels but one,
- * and sessions. */
+/* Returns a store with enforcement points in each state, open and completed barriers, receipts with most of the
+ * outcomes, and sessions. */
 static struct store *store_of_points(void)
 {
     struct store *store = fixture_store(NULL);

@@ -19,7 +19,7 @@ struct fake_grant {
 
 struct lapse_guard_session {
     struct lapse_guard *guard;
-    void *data;                   /* NULL once the session is over. */
+    void *data;                   /* The application's data; NULL once the session is closed. */
     char grant[27];               /* Empty if the session may move to another grant. */
     char failure[96];             /* Reason why termination failed. */
     _Atomic(uint32_t) n_failures; /* Number of calls to lapse_guard_session_failed. */
@@ -30,12 +30,12 @@ struct lapse_guard {
     struct fake_grant grants[FAKE_GUARD_GRANTS];
     uint32_t n_grants;
     _Atomic(uint64_t) revision;
-    bool locked;                                              /* Every subject is locked. */
-    bool use_fails;                                           /* Simulates an unreachable cluster. */
-    bool reload_fails;                                        /* Simulates unusable files on reload. */
-    _Atomic(uint32_t) reloads;                                /* Number of reload requests. */
-    _Atomic(bool) hold;                                       /* Uses block while this is true. */
-    _Atomic(uint32_t) holding;                                /* Number of blocked uses. */
+    bool locked;               /* Every subject is locked. */
+    bool use_fails;            /* Simulates an unreachable cluster. */
+    bool reload_fails;         /* Simulates unusable files on reload. */
+    _Atomic(uint32_t) reloads; /* Number of reload requests. */
+    _Atomic(bool) hold;        /* While true, calls that consume a use of a grant block. */
+    _Atomic(uint32_t) holding; /* Number of calls that are blocked by `hold`. */
     struct lapse_guard_session sessions[FAKE_GUARD_SESSIONS]; /* All sessions, including closed ones. */
     _Atomic(uint32_t) n_sessions, n_open;
     _Atomic(uint32_t) n_scans; /* Number of calls to lapse_guard_scan_complete. */

@@ -162,7 +162,7 @@ Test(agent_connections, unsent_data_is_counted_and_discarded)
         ;
     expect_eq(sockets_lookup(&sockets, &pair.connection, &pair.found), SOCKET_OPEN);
     expect_gt(pair.found.unconfirmed, 0);
-    (void)close(pair.proxy); /* The kernel would continue to send its queued data. */
+    (void)close(pair.proxy); /* After a plain close, the kernel would continue to send the socket's queued data. */
     expect(lapse_is_ok(closer_close_connection(closer, &pair.connection, pair.found.cookie, &error)), "%s",
            error.message);
     while (recv(pair.client, bytes, sizeof bytes, 0) > 0)

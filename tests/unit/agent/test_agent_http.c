@@ -374,7 +374,7 @@ Test(agent_http, the_host_must_be_a_loopback_name_or_a_configured_name)
     assert_says(send_post("/v1/check", "Host: example.org\r\n" IS_JSON), "HTTP/1.1 403 ");
 }
 
-/* Sends a request as the user `uid`. Every local user can connect to loopback. */
+/* Sends a request as the user `uid`. Every local user can connect to a loopback address. */
 static const char *ask_as(uid_t uid, const char *request)
 {
     int ends[2];

@@ -1,4 +1,5 @@
-/* Tests programs that hold connections, over real sockets and with a fake guard. */
+/* Tests the agent's interface for custom proxies that keep client connections open, over real sockets and with a fake
+ * guard. */
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <stdio.h>
@@ -172,7 +173,8 @@ Test(agent_programs, a_connection_ends_only_when_the_program_reports_it)
     confirm_termination("{\"ended\":true}", id, "c17");
     expect_eq(guard.n_open, 1);
     expect_null(guard.sessions[0].data);
-    confirm_termination("{\"ended\":true}", id, "c17"); /* A retry, as after a lost response. */
+    /* Repeat the confirmation, as a program does after a lost response. */
+    confirm_termination("{\"ended\":true}", id, "c17");
     (void)close(stream.fd);
 }
 

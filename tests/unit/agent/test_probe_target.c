@@ -17,7 +17,7 @@ static void create_target(void)
     const int fd = mkstemp(script);
     expect_geq(fd, 0);
     (void)close(fd);
-    expect(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As in the prober. */
+    expect(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* Ignore SIGPIPE, as `lapse probe` does. */
     target = (struct probe_target){.name = "tool", .kind = PROBE_EXEC, .timeout_ms = 60000};
 }
 

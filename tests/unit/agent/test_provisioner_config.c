@@ -145,7 +145,8 @@ Test(provisioner_config, a_location_names_the_server_and_the_role_but_no_passwor
     expect_eq(locations.n, 2);
     expect_str_eq(locations.items[0].name,
                   "postgresql:lapse@db1:5432/orders,role=orders_read,action=read,accounts=6d20d61554cd67b2");
-    /* A loopback address is a location on one host, so the name has a host before it and a hash after it. */
+    /* A loopback address is unique only within one host, so the location's name has a host before the address and a
+     * hash after it. */
     expect(strstr(locations.items[1].name,
                   ",postgresql:lapse@127.0.0.1:5432/orders,server=copy,accounts=6d20d61554cd67b2#") != NULL);
     server_locations_free(&locations);

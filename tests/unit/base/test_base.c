@@ -491,7 +491,8 @@ Test(random, no_random_bytes_are_returned_twice)
     static uint8_t ids[IDS][16];
     for (int i = 0; i < IDS; i++)
         random_bytes(ids[i], sizeof ids[i]);
-    int zeros = 0; /* Used bytes are zeroed, so excess zeros would show that two IDs overlap. */
+    /* The random pool zeroes the bytes that it has returned, so too many zeros would show that two IDs overlap. */
+    int zeros = 0;
     for (int i = 0; i < IDS; i++)
         zeros += (ids[i][0] == 0) + (ids[i][15] == 0);
     expect_lt(zeros, IDS / 20);
@@ -521,7 +522,8 @@ Test(random, a_child_does_not_repeat_what_its_parent_draws)
 {
     uint8_t ours[64], theirs[64];
     int ends[2];
-    random_bytes(ours, 16); /* Parent and child would share the rest of the pool. */
+    /* Fills the random pool before the fork, so that parent and child inherit the same unused bytes. */
+    random_bytes(ours, 16);
     expect_eq(pipe(ends), 0);
     pid_t child = fork();
     expect_geq(child, 0);
@@ -658,7 +660,7 @@ Test(fair_queue, owners_in_one_hash_bucket_have_separate_turns)
     for (size_t i = 0; i < ARRAY_LEN(greedy); i++)
         fair_queue_put(&queue, 1, &greedy[i]);
     fair_queue_put(&queue, 1 + FAIR_BUCKETS, &modest);
-    fair_queue_remove(&queue, &greedy[0]); /* The owner keeps its position. */
+    fair_queue_remove(&queue, &greedy[0]); /* Removing an entry does not change its owner's position in the queue. */
     expect_eq(fair_queue_take(&queue), &greedy[1]);
     expect_eq(fair_queue_take(&queue), &modest);
     expect_eq(fair_queue_take(&queue), &greedy[2]);

@@ -9,7 +9,7 @@ struct call {
     struct call *next;
     struct system_writer *writer;
     uint32_t item;
-    int64_t ttl_ms; /* -1 ends the item. */
+    int64_t ttl_ms; /* Lifetime of the item; -1 if the call deletes the item. */
     system_done done;
     void *arg;
 };

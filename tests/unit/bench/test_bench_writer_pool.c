@@ -205,7 +205,7 @@ Test(bench_pool, does_not_retry_while_closing)
     for (uint32_t node = 1; node <= NODES; node++)
         fake_system_set(fake, node, FAKE_HANGS);
     writer_pool_send_closed(pool, writes, ITEMS, ITEMS, NULL, NULL);
-    fake_system_close_slowly(fake, 50); /* Writes with no attempt in progress are retried every 10 ms. */
+    fake_system_close_slowly(fake, 50); /* The pool retries every 10 ms each write that has no attempt in progress. */
     writer_pool_close(pool);
     pool = NULL;
     for (uint32_t node = 1; node <= NODES; node++)

@@ -39,7 +39,8 @@ json_t *export_fixture_event(const struct export_fixture *fixture, uint64_t revi
 struct fixture_signer {
     uint64_t node_id;
     uint8_t public_key[LAPSE_AUDIT_KEY_BYTES], signature[LAPSE_AUDIT_SIGNATURE_BYTES];
-    struct lapse_signed_head head; /* The last head signed. It points into this struct and into the fixture. */
+    /* The last audit log head that was signed. Its pointers refer to this struct and to the fixture. */
+    struct lapse_signed_head head;
 };
 void fixture_signer_init(struct fixture_signer *signer, uint64_t node_id);
 struct lapse_node_key fixture_signer_key(const struct fixture_signer *signer);

@@ -50,8 +50,8 @@ struct fake_edge_node {
     struct tls_identity *identity;
     struct tls_listener *listener;
     uint16_t port;
-    bool stop, stopping, mute;     /* Protected by the edge's lock. */
-    STAILQ_HEAD(, errand) errands; /* Protected by the edge's lock. */
+    bool stop, stopping, mute;     /* These flags are protected by the lock of struct fake_edge. */
+    STAILQ_HEAD(, errand) errands; /* Protected by the lock of struct fake_edge. */
     _Atomic uint32_t n_streams;
     TAILQ_HEAD(, connection) connections;
     TAILQ_HEAD(, fake_stream) streams;
@@ -122,7 +122,7 @@ static uint32_t event_type(const struct fake_grant *grant)
     }
 }
 
-/* ---- Sending. The caller holds the edge's lock. */
+/* --- Sending. The caller holds the lock of struct fake_edge. */
 
 static void send_buf(struct grpc_call *call, struct buf *bytes)
 {
@@ -409,7 +409,7 @@ static void check_told(struct fake_messages *messages, struct grpc_call *call, u
     grpc_call_finish(call, LAPSE_INVALID_ARGUMENT, "acknowledge only what has arrived");
 }
 
-/* Records an ack. Within one stream, the watermarks never decrease. */
+/* Records an acknowledgement. Within one stream, the received and enforced revisions never decrease. */
 static void note_ack(struct fake_messages *messages, struct fake_stream *stream, const lapse_v1_Ack *ack)
 {
     stream->received = ack->received > stream->received ? ack->received : stream->received;
@@ -629,7 +629,7 @@ static void run_errand(struct fake_edge_node *node, const struct errand *errand)
             send_snapshot(node->edge, stream->call);
             stream->sent = node->edge->n_log;
             stream->told = node->edge->revision;
-            stream->received = stream->enforced = 0; /* The history may have changed. */
+            stream->received = stream->enforced = 0; /* After a resync, the revisions may belong to another history. */
         } else if (errand->kind == ERRAND_BYTES) {
             CHECK(lapse_is_ok(buf_append(&bytes, errand->bytes, errand->len)));
             send_buf(stream->call, &bytes);

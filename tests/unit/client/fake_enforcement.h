@@ -41,9 +41,10 @@ struct fake_registration {
     uint64_t epoch, revision;
     uint32_t lease_ms, ends, grace_ms, max_stale_ms;
     char scope[257], address[257];
-    uint64_t head_epoch, head_revision; /* Audit head that the guard presented, or 0. */
+    /* Position of the signed audit log head that the guard sent when it registered, or 0. */
+    uint64_t head_epoch, head_revision;
     uint64_t known_epoch, known_revision;
-    uint8_t known_hash; /* First byte of the hash. */
+    uint8_t known_hash; /* First byte of the hash that the guard sent for known_revision. */
 };
 
 /* An ExposureReport. The strings describe its last session. */
@@ -61,9 +62,9 @@ struct fake_messages {
     struct fake_registration registrations[64];
     uint32_t n_registrations;
     uint32_t n_pings, n_acks, n_goodbyes, n_uses;
-    bool not_ended;                  /* From the last goodbye. */
-    uint64_t received, enforced;     /* From the last ack on any stream. */
-    uint64_t confirmed;              /* From the last ping. */
+    bool not_ended;                  /* The flag in the last goodbye message: some sessions were not terminated. */
+    uint64_t received, enforced;     /* The revisions in the last acknowledgement on any stream. */
+    uint64_t confirmed;              /* The confirmed revision in the last ping. */
     struct fake_report report;       /* The last exposure report. */
     uint32_t n_reports, n_abandoned; /* Totals of exposure reports and of their abandoned sessions. */
     uint64_t sequence;               /* Sequence number of the last session report. */
@@ -72,7 +73,8 @@ struct fake_messages {
     bool batch_is_last;
     uint32_t n_began, n_ended;
     int64_t started_ms, ended_ms; /* Times in the last session start and session end reports. */
-    /* Number of acks and reports that referred to data the stream had not delivered. Each one closes the stream. */
+    /* Number of acknowledgements and reports that referred to data that the stream had not delivered. The fake node
+     * closes the stream after each. */
     uint32_t n_false;
     char began_grant[27], description[257], record[513];
 };
@@ -92,26 +94,27 @@ struct fake_edge {
     struct fake_lock locks[64]; /* Locks that have not been lifted. */
     uint64_t lock_revisions[64];
     uint32_t n_locks;
-    uint64_t telling;     /* Revision of the mark that is being built. */
+    uint64_t telling;     /* Revision in the position message that is being encoded. */
     int64_t time_base_us; /* Cluster time minus this machine's boot clock. */
     struct fake_messages messages;
 
-    uint32_t ttl_ms;                 /* Sent in pongs. */
-    uint32_t reconnect_window_ms;    /* Sent in pongs. */
-    uint64_t pong_mark;              /* Sent in the next pong. */
+    uint32_t ttl_ms;                 /* Duration of the lease renewal in each pong. */
+    uint32_t reconnect_window_ms;    /* Sent in each pong: the period over which points spread their reconnects. */
+    uint64_t pong_mark;              /* Revision that the next pong reports as the stream's position. */
     uint32_t lease_ms;               /* Lease granted at registration; 0 grants the requested lease. */
     bool mute;                       /* Sends no pongs. */
     bool no_time;                    /* Pongs carry no cluster time. */
     bool holds_registrations;        /* Receives registrations without responding. */
     bool holds_uses;                 /* Receives uses without responding. */
     bool holds_reports;              /* Sends no result for session and exposure reports. */
-    enum lapse_code refuses_reports; /* Result code for those reports. */
+    enum lapse_code refuses_reports; /* Result code for session and exposure reports. */
     bool holds_snapshots;            /* Sends a snapshot's grants but never completes it. */
     enum lapse_code refuses;         /* Error code for registrations; OK accepts them. */
     const char *refusal;             /* Message for `refuses`, or NULL for a default. */
-    enum lapse_code refuses_uses;    /* Error code for the next use only. */
-    uint8_t recovery_key[32];        /* Public key; the private key is pki/recovery.key. */
-    uint8_t epoch_start[512];        /* An encoded lapse.v1.EpochStart. */
+    /* Error code for the next request to consume a use. Later requests are not affected. */
+    enum lapse_code refuses_uses;
+    uint8_t recovery_key[32]; /* Public key; the private key is pki/recovery.key. */
+    uint8_t epoch_start[512]; /* An encoded lapse.v1.EpochStart. */
     size_t epoch_start_len;
     struct fake_edge_node *nodes[4];
     uint32_t n_nodes;
@@ -123,8 +126,8 @@ struct fake_edge_node;
 struct fake_edge_node *fake_edge_start(struct fake_edge *edge, uint16_t port);
 uint16_t fake_edge_port(const struct fake_edge_node *node);
 void fake_edge_stop(struct fake_edge_node *node); /* Stops abruptly, like kill -9. */
-/* Starts a later epoch that continues from an earlier revision. The epoch start is signed with the private key `key` in
- * `pki`, or is unsigned without one. Streams are not notified. */
+/* Starts a later epoch that continues from an earlier revision. The record of the epoch's start is signed with the
+ * private key `key` in `pki`, or is unsigned if no key is given. Streams are not notified. */
 void fake_edge_restore(struct fake_edge *edge, uint64_t epoch, uint64_t revision, const char *key);
 /* Drops all connections. The node still accepts new ones. */
 void fake_edge_cut(struct fake_edge_node *node);

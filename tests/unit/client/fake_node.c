@@ -371,7 +371,7 @@ static void on_list_members(struct grpc_call *call, struct slice message)
     buf_free(&bytes);
 }
 
-/* Keeps the call open, and sends no hint. */
+/* Serves a standby connection. Keeps the call open, and never sends a hint to switch nodes. */
 static void on_standby(struct grpc_call *call, struct slice message)
 {
     (void)message;

@@ -19,15 +19,15 @@ struct seen {
     pthread_mutex_t lock;
     enum lapse_guard_state state;
     uint32_t n_states, n_grants, n_ends, n_heads, n_scans;
-    uint8_t head[LAPSE_GUARD_HEAD_MAX]; /* The last head. */
-    struct lapse_guard_history history; /* The last history. */
+    uint8_t head[LAPSE_GUARD_HEAD_MAX]; /* The last signed audit log head that the guard reported. */
+    struct lapse_guard_history history; /* The last position in the cluster's history that the guard reported. */
     size_t head_len;
     char reason[32], detail[64], ended_grant[27];
     uint32_t n_gone;
     char gone_grant[27];
     uint32_t n_moves, n_warnings;
     char moved_to[27];
-    int64_t left_ms;   /* From the last warning. */
+    int64_t left_ms;   /* Time until the session's expiry, from the last warning. */
     bool ends_at_once; /* on_terminate_session closes the session immediately. */
     const char *failure;
     struct lapse_guard_session *last;
@@ -179,7 +179,8 @@ static inline void prepare(struct fixture *f)
     fake_edge_put(f->edge, &(struct fake_grant){.number = 1, .state = GRANT_ACTIVE});
     f->scope[0] = "db/*";
     struct tls_files files = fixture_files(f->edge->pki, "edge");
-    /* All fake nodes have the certificate of node 1, so they could not confirm each other. */
+    /* Save the membership in advance. The client could not confirm it with a second node, because all fake nodes have
+     * the certificate of node 1. */
     (void)snprintf(f->membership_file, sizeof f->membership_file, "%s/members", f->edge->pki);
     membership_save(f->membership_file, &(struct membership){.cluster = "test", .nodes = {{.id = 1}}, .n_nodes = 1});
     f->options = (struct lapse_guard_options){

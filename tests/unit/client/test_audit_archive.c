@@ -10,7 +10,7 @@
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 
-#define RECORDS 5 /* Per file. */
+#define RECORDS 5 /* Number of records in each archive file. */
 #define FILES 8
 
 static struct export_fixture fixture;

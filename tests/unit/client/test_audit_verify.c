@@ -266,7 +266,8 @@ Test(audit_verify, finds_a_truncated_tail_by_a_later_head_from_elsewhere)
     must_be_bad(later, what);
 }
 
-/* The cluster continued from an old backup, so it has the same number of records but different ones. */
+/* The cluster continued from an old backup, so its audit log has the same number of records as the original, but with
+ * different contents. */
 Test(audit_verify, finds_a_restored_backup_by_a_head_from_elsewhere)
 {
     static struct export_fixture restored;
@@ -425,8 +426,8 @@ Test(audit_verify, rejects_invalid_headers)
     must_be_bad(NULL, "record 1: the previous hash must be zero");
 }
 
-/* An event from a newer cluster is hashed unchanged. It is not compared with its readable form, which this build cannot
- * generate. */
+/* An event from a newer release is hashed unchanged. The verifier does not compare the event with its JSON form in the
+ * export, because this build cannot generate that form. */
 Test(audit_verify, accepts_records_of_a_newer_cluster)
 {
     static const uint8_t more[] = {0xF8, 0x06, 1}; /* field 111 */

@@ -32,8 +32,8 @@ static char *some_value(const struct cli_flag *flag)
                                          : "1";
 }
 
-/* Returns the problem with a command from suggested_commands.py, or NULL if it is valid. That script defines the
- * kinds. */
+/* Returns the problem with a command that suggested_commands.py has extracted, or NULL if the command is valid. That
+ * script defines the values of `kind`. */
 static const char *fault_of(const char *kind, char **words, int n)
 {
     static struct cli cli;
@@ -42,7 +42,9 @@ static const char *fault_of(const char *kind, char **words, int n)
     const bool is_prose = strcmp(kind, "prose") == 0;
     int argc = 1, used = 0;
     const struct cli_command *command = cli_find((const char *const *)words, n, &used);
-    if (command == NULL) { /* Accept the name of a command group. In prose, also accept a word that no flag follows. */
+    /* Accept the name of a command group. If the command was found in a sentence, also accept an unknown word that no
+     * flag follows. */
+    if (command == NULL) {
         int group = 0;
         while (group < n && words[group][0] != '-' && words[group][0] != '?')
             group++;

@@ -15,7 +15,7 @@
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
 
-#define LONG_MS 60000 /* Longer than any test runs, so that no result depends on it. */
+#define LONG_MS 60000 /* A timeout that is longer than any test runs, so that it never affects a result. */
 
 static struct lapse_client *connect_on(struct client_thread *thread, struct fake_cluster *cluster,
                                        const char *endpoints)
@@ -330,7 +330,7 @@ Test(client, a_call_moves_on_when_a_node_cannot_serve)
     fake_cluster_free(cluster);
 }
 
-/* The node's edge is alive, so the connection appears healthy. */
+/* The node's network thread still runs, so the connection appears healthy although calls get no response. */
 Test(client, an_unresponsive_node_costs_a_call_half_of_its_timeout)
 {
     struct fake_cluster *cluster = fake_cluster_new();
@@ -361,7 +361,7 @@ Test(client, calls_survive_the_death_of_each_node_in_turn)
     struct lapse_error error;
     for (int i = 0; i < 3; i++) {
         expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
-        fake_node_stop(cluster->nodes[0]); /* The last node takes the stopped node's slot. */
+        fake_node_stop(cluster->nodes[0]); /* The last node takes the stopped node's position in the array. */
         expect_eq(cluster->n_nodes, 2u);
         expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
         for (int j = 0; j < 3; j++) {
@@ -486,7 +486,7 @@ static void make_many_calls(struct lapse_client *client, struct outcome *outcome
         wait_for(is_done, &outcomes[i]);
 }
 
-/* Runs twice, to detect a slot that the first thousand calls did not release. */
+/* Runs twice, to detect a call slot that the first thousand calls did not release. */
 Test(client, a_thousand_calls_at_once_all_end_once)
 {
     struct fake_cluster *cluster = fake_cluster_new();
@@ -718,7 +718,7 @@ Test(client, an_encoded_grant_decodes_to_the_same_and_so_does_its_copy)
     expect(lapse_is_ok(codec_decode(&schema_grant, buf_slice(&first), &decoded, NULL)));
     lapse_grant_copy(&decoded, &copy);
     lapse_grant_free(&decoded);
-    lapse_grant_free(&decoded); /* The first call zeroed it. */
+    lapse_grant_free(&decoded); /* Freeing twice is safe, because the first call zeroed the struct. */
     expect(lapse_is_ok(codec_encode(&schema_grant, &copy, &second)));
     expect(slice_equal(buf_slice(&first), buf_slice(&second)));
     lapse_grant_free(&copy);

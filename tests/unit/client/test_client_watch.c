@@ -14,7 +14,7 @@
 /* Values recorded by the callbacks. */
 struct seen {
     pthread_mutex_t lock;
-    uint64_t epoch, revision; /* The last position. */
+    uint64_t epoch, revision; /* The last position that the watch reported. */
     uint64_t revisions[SEEN_MAX];
     uint32_t n_events, n_resyncs, n_grants, n_snapshots, n_progress, n_ends, n_connects, n_failures;
     enum lapse_code end;
@@ -235,8 +235,8 @@ Test(watch, leaves_a_node_that_sends_events_out_of_order)
     fake_node_set_mode(f.cluster->nodes[0], FAKE_DISORDERS);
     fake_cluster_publish(f.cluster, 2);
     WAIT_FOR(&f.seen, f.seen.n_failures > 0);
-    /* The early event was delivered, because it was still in order. The next one violated the order. No event is
-     * delivered twice. */
+    /* The node swapped two events. The watch delivered the first that arrived, because its revision was still
+     * increasing, and rejected the second. No event is delivered twice. */
     expect_eq(f.seen.revision, 2);
     expect_not_null(strstr(f.seen.failure, "out of order"), "%s", f.seen.failure);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_SERVES);

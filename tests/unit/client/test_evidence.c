@@ -71,7 +71,8 @@ static json_t *receipts_event(int barrier, const char *point, const char *level)
                      point, "level", level);
 }
 
-/* A user whose grant derives from another person's grant cannot read the parent's records, which include ENFORCED. */
+/* A user whose grant is delegated from another person's grant cannot read the parent grant's audit records, which
+ * include the ENFORCED event. */
 Test(evidence, receipts_without_the_event_enforced_need_the_outcome_from_a_node)
 {
     struct evidence *evidence = evidence_new("g1", false);
@@ -87,8 +88,8 @@ Test(evidence, receipts_without_the_event_enforced_need_the_outcome_from_a_node)
     evidence_free(evidence);
 }
 
-/* One command ends a limited number of descendants. The others are ended later, possibly after the barrier has
- * completed. */
+/* One command revokes only a limited number of a grant's descendants. The remaining descendants are revoked later,
+ * possibly after the barrier has completed. */
 Test(evidence, a_descendant_that_ended_later_has_the_barrier_of_its_ancestor)
 {
     struct evidence *evidence = evidence_new("g1", false);
@@ -136,7 +137,8 @@ Test(evidence, of_two_concurrent_bulk_revocations_the_named_one_must_be_confirme
     evidence_free(evidence);
 }
 
-/* An exposure of another grant, such as a descendant. `resolution` is NULL for the event that opens it. */
+/* Returns an event about an exposure of another grant, such as a descendant. `resolution` is NULL for the event that
+ * opens the exposure. */
 static json_t *exposure_event(int revision, int id, const char *resolution)
 {
     return json_pack("{s:s, s:i, s:i, s:{s:i, s:s, s:s, s:[{s:s}], s:s*}}", "type",
@@ -145,7 +147,8 @@ static json_t *exposure_event(int revision, int id, const char *resolution)
                      "grants", "grant_id", "g2", "resolution", resolution);
 }
 
-/* Returns the evidence of a revocation without points. `n` exposures have matched it, and the event lists exposure 12. */
+/* Returns the evidence of a revocation that no point had to confirm. `n` exposures have matched the revocation, and its
+ * event lists exposure 12. */
 static struct evidence *exposed_evidence(int n)
 {
     struct evidence *evidence = evidence_new("g1", false);
@@ -167,7 +170,7 @@ Test(evidence, follows_an_exposure_that_is_replaced_and_then_divided)
     add_record(evidence, 30, exposure_event(30, 20, "RESOLUTION_ATTESTED"));
     add_record(evidence, 31, exposure_event(31, 31, NULL));
     must_be_enforced(evidence, "NOT_ENDED");
-    add_record(evidence, 40, exposure_event(40, 40, NULL)); /* unrelated */
+    add_record(evidence, 40, exposure_event(40, 40, NULL)); /* An exposure that is unrelated to the revocation. */
     add_record(evidence, 50, exposure_event(50, 31, "RESOLUTION_MAX_WORK"));
     json_t *document = evidence_document(evidence, &proof, T0);
     expect_check_status(document, "Enforcement", "PRESENT");
@@ -219,7 +222,7 @@ Test(evidence, incompletely_logged_statements_are_reported_as_missing)
     }
 }
 
-/* Points choose their own session IDs. */
+/* Points choose their own session IDs, so two points can use the same ID. */
 Test(evidence, a_point_cannot_end_the_session_of_another)
 {
     struct evidence *evidence = evidence_new("g1", true);

@@ -109,8 +109,8 @@ Test(evidence, needs_no_receipts_without_enforcement_points)
     json_decref(document);
 }
 
-/* The registrations are in earlier records, but the revocation's record has the number of points that had to
- * confirm. */
+/* The points registered before the first record that is read, but the revocation's record has the number of points that
+ * had to confirm. */
 Test(evidence, knows_the_required_confirmations_when_the_records_begin_later)
 {
     export_fixture_grant(&fixture, 1);
@@ -140,7 +140,7 @@ static void expect_status_with_barrier(const struct lapse_barrier *barrier, uint
     evidence_free(evidence);
 }
 
-/* A node's claim is no substitute for proof in the records. */
+/* A node's statement that the revocation was enforced does not replace the receipts in the audit records. */
 Test(evidence, does_not_accept_a_node_assertion_instead_of_receipts)
 {
     export_fixture_grant(&fixture, 1);
@@ -233,7 +233,7 @@ Test(evidence, reports_both_the_deadline_and_the_time_it_was_recorded)
     json_decref(document);
 }
 
-/* The child's subject has lost access, but did not complete the task. */
+/* However the parent grant ends, the child grant's subject loses access without having given it up. */
 Test(evidence, of_a_child_is_complete_however_its_parent_ended)
 {
     static const struct {

@@ -78,7 +78,8 @@ Test(guard, reports_initial_grants_and_grants_that_ended_unobserved)
     fake_edge_resync(f.edge, 1, 500);
     WAIT_FOR(&f.seen, f.seen.n_gone == 1);
     expect_str_eq(f.seen.gone_grant, fake_edge_id(2));
-    /* A new instance starts with an empty cache, but still knows which grants it has reported. */
+    /* After it has registered again as a new instance, the guard has an empty cache. It still tracks which grants it
+     * has reported to the application. */
     fake_edge_put_silently(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_EXPIRED});
     fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_OK);
     WAIT_FOR(&f.seen, f.seen.n_gone == 2);
@@ -337,7 +338,8 @@ static int64_t registered_ms(struct fixture *f, uint32_t n)
     return clock_boot_ms();
 }
 
-/* Opens a guard with a fresh one-minute lease, so that it reconnects in the last quarter of the window. */
+/* Opens a guard with a fresh one-minute lease. With that much time left, the guard delays a reconnect until the last
+ * quarter of `reconnect_window_ms`. */
 static void start_on_overloaded_node(struct fixture *f, uint32_t reconnect_window_ms)
 {
     prepare(f);
@@ -437,7 +439,7 @@ Test(guard, a_suspended_machine_wakes_up_denying)
     begin(&f);
     expect(permits(&f));
     atomic_fetch_add(&f.guard->clock_shift_us, 3600LL * 1000000);
-    expect_str_eq(verdict(&f), "STALE"); /* The very first check must already deny. */
+    expect_str_eq(verdict(&f), "STALE"); /* The first check after the clock jump must already deny access. */
     guard_wake(f.guard);
     ready(&f);
     expect(permits(&f));
@@ -527,7 +529,8 @@ Test(guard, restarts_when_the_cluster_has_lost_its_history)
 
 /* ---- Hostile nodes */
 
-/* Waits until the guard has abandoned the stream, and checks that its cache still does not permit writes. */
+/* Waits until the guard has abandoned the stream and registered again, and checks that it still denies the action
+ * "write". */
 static void expect_left(struct fixture *f)
 {
     WAIT_FOR(f->edge, f->edge->messages.n_registrations >= 2);

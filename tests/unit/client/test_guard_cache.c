@@ -121,7 +121,7 @@ static enum grant_verdict expected_verdict(const struct lapse_grant *from, const
 }
 
 /* Returns the rank of the best matching grant. The cache prefers an unconditional allow, then an allow with a use
- * limit, then the grant that failed the latest check. */
+ * limit, then the grant that passed the most checks before it failed one. */
 static int best_rank(const struct model *model, const struct grant_query *query, int64_t now_ms)
 {
     int best = -1;

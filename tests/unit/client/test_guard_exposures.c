@@ -1,5 +1,5 @@
-/* What a guard reports about unverified sessions, when it confirms a revocation, and when a scan is evidence. The rules
- * E1 to E8 are those of docs/design/exposures.md. */
+/* Tests what a guard reports about sessions whose termination is unverified, when it confirms a revocation, and when a
+ * scan for leftover sessions counts as evidence. The rules E1 to E8 are in docs/design/exposures.md. */
 #include "base/clock.h"
 #include "client/lib/guard/limits.h"
 #include "tests/unit/client/guard_fixture.h"
@@ -7,8 +7,8 @@
 static const struct lapse_guard_session_result failed = {.failure = "kill: not permitted"};
 static const struct lapse_guard_session_result asked = {.tool_call_outcome = LAPSE_TOOL_CALL_CANCEL_REQUESTED};
 
-/* Returns once the guard has handled all that the node has sent, and the node has received the guard's reaction. Each of
- * the two marks needs a turn of the guard's thread. */
+/* Returns once the guard has handled all that the node has sent, and the node has received the guard's reaction. It
+ * sends two events in sequence, and each acknowledgement needs one iteration of the guard's loop. */
 static struct fake_messages wait_until_synchronized(struct fixture *f)
 {
     for (int i = 0; i < 2; i++) {
@@ -21,7 +21,8 @@ static struct fake_messages wait_until_synchronized(struct fixture *f)
     return messages;
 }
 
-/* Opens a guard, and waits until its report after the snapshot is committed. Its first scan is running. */
+/* Opens a guard, and waits until the exposure report that follows its snapshot is committed. On return, the guard's
+ * first scan for leftover sessions is still running. */
 static void begin_point(struct fixture *f, uint32_t terminate_timeout_ms)
 {
     prepare(f);
@@ -93,7 +94,8 @@ static void wait_confirmed(struct fixture *f, uint64_t revision)
     WAIT_FOR(f->edge, f->edge->messages.enforced >= revision);
 }
 
-/* Ends the instance as an expired lease does, and waits until the guard's next instance decides. */
+/* Ends the guard's registration as an expired lease does, and waits until the guard has registered again and makes
+ * access decisions. */
 static void end_instance(struct fixture *f)
 {
     const uint64_t registrations = status_of(f).registrations;

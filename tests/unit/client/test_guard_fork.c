@@ -162,7 +162,8 @@ static void *read_forever(void *arg)
     return NULL;
 }
 
-/* At the fork, the parent's threads are inside a check and the reaper is inside a grace period. */
+/* At the fork, the parent's threads are inside a check, and the thread that frees old cache entries is waiting for an
+ * RCU grace period. */
 Test(guard_fork, a_child_of_a_busy_process_is_denied_immediately)
 {
     struct fixture f;

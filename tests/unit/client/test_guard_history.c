@@ -5,7 +5,7 @@
 
 static void assert_refuses(struct fixture *f, const char *why)
 {
-    /* Decisions lag behind the status by one loop iteration. */
+    /* The guard's decisions change one loop iteration after its status does. */
     WAIT_UNTIL(status_of(f).history_rejected && status_of(f).state == LAPSE_GUARD_FAILED);
     expect_not(permits(f));
     expect_str_eq(verdict(f), "FAILED");
@@ -28,7 +28,8 @@ Test(guard_history, g5_a_revoked_grant_does_not_come_back_with_an_earlier_state)
     begin(&f);
     revoke_and_forget(&f, 1, NULL);
     WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2);
-    /* A new instance has no cache, but remembers the history. */
+    /* When the guard registers again as a new instance, it has no cache, but retains its position in the cluster's
+     * history. */
     fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED);
     WAIT_FOR(f.edge, f.edge->messages.n_registrations > 3);
     expect_not(permits(&f));

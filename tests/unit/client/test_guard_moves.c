@@ -91,7 +91,7 @@ Test(guard_moves, sessions_of_a_completed_grant_move_to_another_grant)
     uint64_t revision = end_grant(&f, 2, GRANT_COMPLETED);
     wait_moved(&f, 1, 3);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    fake_edge_resync(f.edge, 1, 500); /* The guard already knows how the grant ended. */
+    fake_edge_resync(f.edge, 1, 500); /* The guard has already received the event that ended the grant. */
     WAIT_FOR(f.edge, f.edge->messages.enforced == 500);
     expect_eq(f.seen.n_ends, 0);
     close_session(&f, session);

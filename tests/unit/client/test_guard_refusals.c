@@ -43,7 +43,8 @@ Test(guard_refusals, G8_one_subject_evicts_no_other)
     struct guard_refusal refusal;
     char text[32];
     uint32_t others = 0, n = 0;
-    /* Some of these subjects share a set with the flood of refusals. */
+    /* The buffer is a hash table of sets. Some of these subjects fall into the same set as the subject that floods it
+     * below. */
     for (uint32_t i = 0; i < LIMIT_GUARD_REFUSAL_SETS; i++) {
         (void)snprintf(text, sizeof text, "user:dev%u", i);
         count_refusal(refusals, text, "db/prod/orders", 1);

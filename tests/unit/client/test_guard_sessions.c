@@ -229,7 +229,7 @@ Test(guard_sessions, G5_nothing_passes_after_a_pause_that_was_longer_than_the_le
     ready(&f);
     struct lapse_guard_session *session = start_session(&f);
     expect(lapse_guard_session_is_valid(session));
-    atomic_fetch_add(&f.guard->clock_shift_us, 3000000); /* The guard's thread is still asleep. */
+    atomic_fetch_add(&f.guard->clock_shift_us, 3000000); /* Advance the clock without waking the guard's thread. */
     expect_not(lapse_guard_session_is_valid(session));
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "STALE");

@@ -16,7 +16,7 @@ static struct guard_state new_state(void)
     return state;
 }
 
-/* Returns a state that is complete and acknowledged at `revision`, but has no lease. */
+/* Returns a guard state that has a complete snapshot and has acknowledged `revision`, but has no lease. */
 static struct guard_state complete_at(uint64_t revision)
 {
     struct guard_state state = new_state();

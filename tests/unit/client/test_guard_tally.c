@@ -147,7 +147,7 @@ Test(use_ledger, a_grant_in_constant_use_costs_few_records_and_its_end_is_due_im
         counted += sum_of(&uses);
         expect_gt(records, 0, "the first use waits");
     }
-    expect_eq(records, 10 + 83); /* The interval doubles nine times, then stays constant. */
+    expect_eq(records, 10 + 83); /* The interval between use records doubles nine times, then stays constant. */
     expect_not(use_ledger_is_due(ledger, day_s * 1000));
     use_ledger_finish(ledger, id_of(1));
     expect_eq(use_ledger_take(ledger, day_s * 1000, &uses), 1);

@@ -1,4 +1,4 @@
-/* The addresses at which a login is tried, and their order. */
+/* Tests which node addresses a login tries, and in which order. */
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <stdio.h>
@@ -39,7 +39,8 @@ void freeaddrinfo(struct addrinfo *found)
     }
 }
 
-/* Returns the endpoints in their order. A plus sign marks a learned one. */
+/* Returns the endpoints in the order in which they are tried. A plus sign marks an endpoint that was learned from the
+ * cluster. */
 static const char *list_endpoints(const char *given, const char *learned, const char *preferred)
 {
     static char list[4096];

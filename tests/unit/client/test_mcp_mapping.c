@@ -25,7 +25,9 @@ static json_t *parse_json(const char *text)
 }
 
 struct example {
-    const char *json, *below; /* The resources after "mcp/s/", separated by spaces, or NULL if it is rejected. */
+    /* `below` has the expected resources after "mcp/s/", separated by spaces, or is NULL if the call must be
+     * rejected. */
+    const char *json, *below;
 };
 
 static void expect_all(enum mcp_kind kind, bool is_entry, const struct example *examples, size_t n)

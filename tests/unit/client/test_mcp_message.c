@@ -93,7 +93,8 @@ Test(mcp_message, a_server_may_send_unpaired_surrogates_and_numbers_beyond_64_bi
     expect(mcp_message_read(slice_str("[{}]")) == NULL);
 }
 
-/* A server that reads numbers as decimals would pay 19.989999999999998. */
+/* If the gateway rewrote 19.99 as a double, a server that reads numbers as decimals would receive
+ * 19.989999999999998. */
 Test(mcp_message, a_number_keeps_its_digits)
 {
     static const char *const inputs[] = {

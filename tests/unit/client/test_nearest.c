@@ -11,7 +11,8 @@
 
 #define NEAR_US 200
 #define FAR_US 80000
-/* Long enough for several surveys and a trial, given the backoff of these clients. */
+/* Long enough for these clients to search for a nearer node several times, and to test one such node before they
+ * switch. */
 #define SURVEYS_US 2000000
 
 static _Atomic int64_t trips_us[65536]; /* Indexed by port. */
@@ -60,7 +61,8 @@ static struct lapse_client *client_of(const struct site *site)
                                                  .key = files.key,
                                                  .ca_file = files.ca_file,
                                                  .connect_timeout_ms = 60000,
-                                                 .keepalive_ms = 60000, /* Keeps connections on a busy machine. */
+                                                 /* Long timeouts keep the connections open on a busy machine. */
+                                                 .keepalive_ms = 60000,
                                                  .backoff_min_ms = 5,
                                                  .backoff_max_ms = 10};
     struct lapse_client *client;
@@ -117,7 +119,7 @@ Test(nearest, an_idle_client_that_has_lost_its_connection_tries_the_near_node_ag
     site.nodes[0] = fake_node_start(site.cluster, site.ports[0]);
     usleep(SURVEYS_US);
     call_revoke(client);
-    lapse_client_free(client); /* Freed before any survey. */
+    lapse_client_free(client); /* The client is freed before it next searches for a nearer node. */
     WAIT_UNTIL(fake_node_connections(site.nodes[0]) > 0);
     fake_cluster_free(site.cluster);
 }
@@ -141,7 +143,7 @@ static struct lapse_client *open_with_standby(struct site *site)
     return client;
 }
 
-/* Otherwise its next call would go to the far node. */
+/* If the client kept the standby connection, its next call would go to the far node. */
 Test(nearest, an_idle_client_that_has_lost_its_connection_closes_its_standby_connection)
 {
     struct site site;
@@ -164,7 +166,8 @@ Test(nearest, a_client_that_leaves_an_open_connection_without_a_hint_connects_ag
     fake_cluster_free(site.cluster);
 }
 
-/* Starts the near node at the first chunk, and waits until the client has completed a trial of that node. */
+/* Starts the near node at the backup's first chunk, and waits until the client has tested that node as a
+ * replacement. */
 static bool start_near_node(void *arg, const struct lapse_backup_chunk *chunk)
 {
     struct site *site = arg;
@@ -207,7 +210,8 @@ static struct black_hole black_hole_open(void)
     return hole;
 }
 
-/* A failed attempt is reported as "ENDPOINT: REASON". At a black hole, it can only be a timeout. */
+/* A failed connection attempt is reported as "ENDPOINT: REASON". At an address that drops all packets, the reason can
+ * only be a timeout. */
 static void expect_no_timeout(void *arg, const struct lapse_watch_status *status)
 {
     const struct black_hole *hole = arg;
@@ -275,7 +279,7 @@ Test(nearest, calls_and_watches_return_to_the_near_node_once_it_has_a_quorum_and
     expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){.epoch = 1, .revision = 1},
                                          &(struct lapse_watch_callbacks){.on_event = on_event}, (void *)&revision,
                                          &watch, NULL)));
-    trips_us[site.ports[0]] = 0; /* Unreachable until its mode is set. */
+    trips_us[site.ports[0]] = 0; /* The near node counts as unreachable until the loop below has set its mode. */
     struct fake_node *near = fake_node_start(site.cluster, site.ports[0]);
     for (enum fake_mode mode = FAKE_UNAVAILABLE; mode <= FAKE_FULL; mode++) {
         fake_node_set_mode(near, mode);
@@ -385,7 +389,7 @@ Test(nearest, a_guard_skips_two_near_nodes_that_admit_it_but_do_not_renew)
     }
     f.options.client.endpoints = fake_edge_endpoints(f.edge);
     f.options.lease_ms = LIMIT_LEASE_MS_MIN;
-    fake_edge_stop(f.node); /* Otherwise its handshake could win the race. */
+    fake_edge_stop(f.node); /* Stop the node at first, so that the guard cannot connect to it before the near nodes. */
     open_guard(&f);
     WAIT_UNTIL(status_of(&f).reconnects >= 1);
     f.node = fake_edge_start(f.edge, port);

@@ -30,7 +30,8 @@ Test(report, counts_the_events_of_the_period)
     must_count(document, "activated", 2);
     must_count(document, "denied", 1);
     must_count(document, "revoked", 1);
-    must_count(document, "role_changes", 6); /* Five bindings, plus the expiry of the first. */
+    /* Five role assignments, plus the expiry time that the first one is given. */
+    must_count(document, "role_changes", 6);
     expect_eq(audit_number(json_array_get(audit_member(document, "by_resource"), 0), "requested"), 3);
     expect_str_eq(audit_text(json_array_get(audit_member(document, "by_resource"), 0), "name"), "db/prod/orders");
     expect_str_eq(audit_text(json_array_get(audit_member(document, "by_rule"), 0), "name"), "built-in rule");
@@ -88,7 +89,7 @@ Test(report, counts_an_end_at_its_effective_time)
 
 Test(report, measures_how_long_access_lasts)
 {
-    export_fixture_grant(&fixture, 1); /* Starts one second earlier. */
+    export_fixture_grant(&fixture, 1); /* The grant starts one second before this call returns. */
     fixture.now_ms += 9000;
     export_fixture_do(&fixture, fixture_about(COMMAND_COMPLETE, 1, "user:dev1"));
     json_t *document = report_of(0, INT64_MAX, 1);
@@ -190,7 +191,8 @@ Test(report, counts_sessions_without_a_reason_or_an_owner)
     report_free(report);
 }
 
-/* Unknown facts do not count as evidence, or a share of 100 % would be meaningless. */
+/* A revocation whose outcome the records do not show must not count as confirmed, or a reported share of 100 % would be
+ * meaningless. */
 Test(report, is_not_complete_beyond_its_records)
 {
     export_fixture_grant(&fixture, 1);
@@ -340,7 +342,8 @@ Test(report, of_no_records_is_empty)
     report_free(report);
 }
 
-/* One command revokes at most LIMIT_CASCADE descendants. The records of the others have no barrier. */
+/* One command revokes at most LIMIT_CASCADE descendants of a grant. The audit records of the descendants that are
+ * revoked later have no barrier. */
 Test(report, counts_the_parents_barrier_for_children_that_are_revoked_later)
 {
     const uint64_t last = LIMIT_CASCADE + 3;

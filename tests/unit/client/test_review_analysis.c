@@ -180,7 +180,7 @@ Test(review_analysis, consecutive_grants_form_a_run_in_any_order)
     const struct review_finding *found;
     struct review_span spans[] = {
         build_span("user:dev1", "db/prod/orders", NOW - 5 * HOUR + 15 * MINUTE,
-                   HOUR), /* 10 minutes after the second. */
+                   HOUR), /* Starts 10 minutes after the second span ends. */
         build_span("user:dev1", "db/prod/orders", NOW - 7 * HOUR, HOUR),
         build_span("user:dev1", "db/prod/orders", NOW - 6 * HOUR + 5 * MINUTE, HOUR),
         build_span("user:dev1", "db/prod/users", NOW - 4 * HOUR, HOUR),  /* Another resource. */
@@ -213,9 +213,11 @@ Test(review_analysis, most_of_the_time_is_standing_access_and_overlaps_count_onc
 {
     const struct review_finding *found;
     struct review_span spans[] = {
-        build_span("user:dev1", "a", FROM - 5 * DAY, 8 * DAY), /* 3 days are within the period. */
-        build_span("user:dev1", "a", FROM + DAY, 3 * DAY),     /* Adds 1 day. */
-        build_span("user:dev1", "a", NOW - DAY, 5 * DAY),      /* Adds 1 day, for a total of 5 out of 10. */
+        /* Three days of this span are within the reviewed period. */
+        build_span("user:dev1", "a", FROM - 5 * DAY, 8 * DAY),
+        build_span("user:dev1", "a", FROM + DAY, 3 * DAY), /* This span overlaps the first, and adds 1 day of access. */
+        /* This span adds 1 day, for a total of 5 of the period's 10 days. */
+        build_span("user:dev1", "a", NOW - DAY, 5 * DAY),
     };
     struct review review = of_spans(spans, 3);
     expect_eq(count_findings(&review, REVIEW_STANDING, NULL), 0, "half is not more than half");
@@ -256,7 +258,7 @@ Test(review_analysis, everything_is_broad_too)
     review_free(&review);
 }
 
-/* This does not apply if one of the grants is not a probe. */
+/* A prober's grants are not merged into one finding if one of them is not for a probe. */
 Test(review_analysis, a_probers_short_grants_are_one_finding)
 {
     static const char *const roles[] = {"requester", "prober"};

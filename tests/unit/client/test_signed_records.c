@@ -8,7 +8,8 @@
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 
-static const uint64_t wanted[] = {3, 4, 7}; /* Also used as the records of the caller's own grant. */
+/* The revisions that the tests request. They also serve as the records of the caller's own grant. */
+static const uint64_t wanted[] = {3, 4, 7};
 
 static struct export_fixture fixture;
 static struct fixture_signer node;

@@ -159,7 +159,7 @@ static json_t *account_json(const char *id, const char *person, const char *orig
                      "origin", origin, "bound_by", by);
 }
 
-/* This includes an account that was bound by a login with the stolen certificate. */
+/* The undo also covers an account that was assigned to a person by a login with the stolen certificate. */
 Test(undo, account_owners_are_restored)
 {
     add_event("", 900, "EVENT_ACCOUNT_BOUND", "account",

@@ -210,7 +210,8 @@ Test(who, is_not_complete_when_records_are_missing)
     json_decref(document);
 }
 
-/* If the nodes have dropped the earliest records, the grants that are still in force are queried instead. */
+/* If the nodes have dropped the earliest audit records, `lapse who` uses the list of grants that are still active
+ * instead. */
 Test(who, is_complete_without_start_records_if_the_active_grants_are_known)
 {
     struct who *who = who_new("db/prod/orders", T0 + 1000, INT64_MAX);

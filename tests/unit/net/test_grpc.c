@@ -216,7 +216,7 @@ Test(grpc, a_message_of_the_largest_size_passes)
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_OK);
     expect_eq(record.bytes, LIMIT_MESSAGE_IN);
-    /* Even after that message, only the start of the frame buffer is resident. */
+    /* Even after a large message, only the first pages of the frame buffer are resident in memory. */
     unsigned char resident[5] = {0};
     expect_gt(connection->h2.mapping_used, 16384);
     expect_eq(mincore(connection->h2.mapping, connection->h2.mapping_used, resident), 0);
@@ -348,7 +348,8 @@ Test(grpc, a_paused_reader_stops_the_sender_and_loses_nothing)
     start_call(&record, ECHO_COUNT, slice_str("1000000"), false, -1);
     while (record.n_messages < 10)
         (void)uv_run(&loop, UV_RUN_ONCE);
-    /* Another call on the connection is not blocked. During its many round trips, the first sender fills its window. */
+    /* Another call on the connection is not blocked. During its many round trips, the server fills the flow-control
+     * window of the first call. */
     start_call(&other, ECHO_COUNT, slice_str("200000"), false, -1);
     run_until_ended(&other);
     expect_eq(other.n_messages, 200000);

@@ -276,7 +276,8 @@ static void wait_until_read(void)
         run_loop();
 }
 
-/* Sends `frames` frames in batches while reading, so that only the flood budget can stop it. */
+/* Sends `frames` frames in batches, and reads the responses meanwhile, so that only the server's limit on frame floods
+ * can stop the sender. */
 static void flood(unsigned frames, void (*send)(unsigned i))
 {
     uint64_t before = atomic_load(&grpc_server_counters.refused_floods);
@@ -424,7 +425,7 @@ Test(grpc_hostile, answers_earn_window_updates_back)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 20});
     send_preface();
-    /* Send more WINDOW_UPDATE frames than the budget alone allows, each after a response. */
+    /* Send more WINDOW_UPDATE frames than the flood limit allows on an idle connection, each after a response. */
     for (unsigned i = 0; i < 200; i++) {
         expect_alive(1 + 2 * i);
         send_window_update(0);
@@ -446,7 +447,7 @@ Test(grpc_hostile, a_header_bomb_is_stopped_while_it_is_decompressed)
     block[len++] = 0x40; /* literal with indexing, new name */
     block[len++] = 1;
     block[len++] = 'x';
-    block[len++] = 0x7F; /* 127 + 0x1639 = */
+    block[len++] = 0x7F; /* The value's length is 127 plus the next two bytes. */
     block[len++] = 0xB9;
     block[len++] = 0x16; /* 127 + (0x39 + 128 * 0x16) = 3000 */
     memset(block + len, 'a', 3000);

@@ -359,8 +359,8 @@ Test(login_certificate, another_ca_cannot_issue_login_names)
     refuse_crafted((struct fixture_leaf){.signer = "ca", .names = "URI:lapse:user:a%40b"}, "only a login CA");
 }
 
-/* Creates a third-party CA without the extensions that `lapse pki` adds for other programs. The rules must still
- * hold. */
+/* Creates a third-party CA without the X.509 extensions that `lapse pki` adds for other programs. Lapse must restrict
+ * login certificates even without them. */
 static void craft_bare_ca(const char *name, bool marked)
 {
     const struct fixture_leaf wanted = {

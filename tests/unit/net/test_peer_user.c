@@ -28,7 +28,7 @@ static pid_t connect_as(uid_t uid, const struct sockaddr *address, socklen_t len
         (void)pause();
 }
 
-/* Looks up the user of such a connection. Returns false if the user is unknown. */
+/* Makes a local connection as `uid`, and looks up the user at its client end. Returns false if the user is unknown. */
 static bool find_peer_user(int family, uid_t uid, bool closes, uid_t *found)
 {
     struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_addr = in6addr_loopback};

@@ -119,7 +119,7 @@ Test(pki, nothing_is_overwritten)
     expect_eq(pki_init(dir, "example.org", 10, NULL, &error).code, LAPSE_ALREADY_EXISTS);
     fixture_issue(dir, "user/dev1", "dev1");
     expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.pem already exists");
-    /* One existing file of the pair causes the failure, and the other file is not created. */
+    /* Issuing fails if either the certificate file or the key file exists, and the missing file is then not created. */
     expect_eq(remove(fixture_path(dir, "dev1.pem")), 0);
     expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.key already exists");
     expect_neq(access(fixture_path(dir, "dev1.pem"), F_OK), 0);

@@ -15,7 +15,7 @@
 #define LONG_MS 60000
 
 static const char *_Atomic zone = ""; /* The addresses of every name, separated by spaces. Empty: lookups fail. */
-static _Atomic(bool) is_held;         /* Lookups block. */
+static _Atomic(bool) is_held;         /* While true, lookups block. */
 static _Atomic(unsigned) lookups;
 
 struct result {
@@ -66,7 +66,7 @@ static const char *resolve_name(enum resolver_use use, uint32_t timeout_ms)
     return text;
 }
 
-/* Returns when a further lookup has started. */
+/* Triggers a new lookup, and returns once it has started. */
 static void start_lookup(void)
 {
     for (const unsigned before = lookups; lookups == before; (void)usleep(1000))
@@ -216,7 +216,8 @@ Test(resolver, the_next_address_is_tried_while_the_first_does_not_respond)
 
     prepare.data = &most_attempts;
     expect(uv_prepare_init(&loop, &prepare) == 0 && uv_prepare_start(&prepare, record_most_attempts) == 0);
-    (void)usleep(300 * 1000); /* The second attempt is due in the next iteration of the loop. */
+    /* After this delay, the second connection attempt is due in the next iteration of the loop. */
+    (void)usleep(300 * 1000);
     RUN_UNTIL((client.opened && server.opened) || client.closed);
     uv_close((uv_handle_t *)&prepare, NULL);
     expect(client.opened, "%s", client.why.message);

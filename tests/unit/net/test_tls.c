@@ -280,7 +280,7 @@ Test(tls, a_connection_burst_is_accepted_a_few_per_iteration)
         (void)uv_run(&loop, UV_RUN_ONCE);
         most = burst_opened - before > most ? burst_opened - before : most;
     }
-    /* The prepare phase and the poll phase of an iteration have separate budgets. */
+    /* The prepare phase and the poll phase of a libuv iteration may each run LIMIT_HANDSHAKE_STEPS handshake steps. */
     expect_leq(most, 2 * LIMIT_HANDSHAKE_STEPS);
     for (size_t i = 0; i < BURST_SIZE; i++)
         stream_close(clients[i].stream, NULL);
@@ -292,7 +292,7 @@ Test(tls, a_loop_that_was_busy_before_a_connect_does_not_shorten_its_deadline)
     struct end client = {0};
     options.connect_timeout_ms = 100;
     listen_as("node", NULL);
-    (void)usleep(300 * 1000); /* The loop's clock does not advance meanwhile. */
+    (void)usleep(300 * 1000); /* libuv's cached time does not advance during this sleep. */
     connect_as("user", NULL, &client);
     RUN_UNTIL((client.opened && server.opened) || client.closed);
     expect(client.opened, "%s", client.why.message);
@@ -426,7 +426,8 @@ Test(tls, the_root_is_not_sent_but_an_intermediate_in_the_ca_file_is)
     EVP_PKEY *key = fixture_read_key(fixture_path(dir, "middle.key"));
     fixture_sign(dir, "below", &(struct fixture_leaf){.names = "URI:spiffe://example.org/user/dev2"}, middle, key);
     listen_as("node", NULL);
-    fixture_append(dir, "ca.pem", "middle.pem"); /* The server has loaded the file without it. */
+    /* The server has already loaded ca.pem without this intermediate CA. */
+    fixture_append(dir, "ca.pem", "middle.pem");
     connect_as("below", NULL, &client);
     RUN_UNTIL(client.opened && (server.opened || server.closed));
     expect(server.opened, "%s", server.why.message);
@@ -461,7 +462,8 @@ Test(tls, files_are_parsed_again_only_when_they_have_changed)
     tls_identity_unref(mine);
 }
 
-/* The expired CA may be in the chain that is sent, and its successor may be in the same file. */
+/* An expired CA certificate may be part of the chain that is sent to peers, and its replacement may already be in the
+ * same file. */
 Test(tls, files_are_parsed_again_once_when_a_ca_has_expired)
 {
     fixture_craft_root(dir, "brief", &(struct fixture_leaf){.constraints = "critical,CA:TRUE", .usage = ""});
@@ -611,7 +613,8 @@ Test(tls, of_two_pending_connections_from_one_address_the_one_with_a_certificate
     struct end client = {0};
     int silent[2 * PENDING_MAX];
     options.pending_max = PENDING_MAX;
-    /* All grace periods have expired, so eviction depends on progress, not on arrival time. */
+    /* With this short grace period, the listener evicts pending connections by their handshake progress, not by their
+     * arrival time. */
     options.pending_grace_ms = 1;
     listen_as("node", NULL);
     connect_as("user", NULL, &client);

@@ -85,7 +85,7 @@ Test(tls_anchors, a_ca_below_the_anchor_is_sent_from_the_ca_file)
     strip_chain("deep.pem");
     strip_chain("node.pem");
     listen_as("node", NULL);
-    add_to_ca_file("issuing.pem"); /* The listener has loaded the file without it. */
+    add_to_ca_file("issuing.pem"); /* The listener has already loaded the CA file without this CA. */
     expect_accepted("deep");
 }
 

@@ -215,7 +215,7 @@ Test(tls_stream, a_pause_from_on_data_holds_back_the_records_that_came_with_it)
         stream_pause_reading(server.stream, false);
         RUN_UNTIL(server.data_calls > calls);
     }
-    stream_pause_reading(server.stream, false); /* Otherwise it would not detect the close. */
+    stream_pause_reading(server.stream, false); /* A paused server would not detect the close. */
     close_both(&client);
 }
 
@@ -271,7 +271,7 @@ Test(tls_stream, G8_a_principal_has_its_turn_however_many_connections_another_on
         expect(lapse_is_ok(stream_write(clients[i].stream, slice_of(block, sizeof block))));
     for (int i = 0; i < N; i++)
         RUN_UNTIL(greedy[i].received > 0);
-    for (int i = 0; i < 3; i++) /* Until each has a complete record pending again. */
+    for (int i = 0; i < 3; i++) /* Run until each greedy connection has a complete TLS record pending again. */
         (void)uv_run(&loop, UV_RUN_ONCE);
     expect(lapse_is_ok(stream_write(modest.stream, slice_str("x"))));
     for (; server.received == 0; turns++)
@@ -296,7 +296,8 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
     RUN_UNTIL(client.opened && server.opened);
     server.busy_ns = LIMIT_TURN_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
-    /* Nothing consumes the steps yet. A long iteration earns all of them, so it proves nothing. */
+    /* The loop's budget of handshake steps grows with time, and nothing consumes it yet. A long iteration refills the
+     * whole budget, so it does not count as evidence. */
     const struct tls_stream *served = (const struct tls_stream *)server.stream;
     for (unsigned shown = 0; shown < 3 && server.received < sizeof block / 4;) {
         uint64_t started_ms = served->loop->turn_at;
@@ -436,7 +437,7 @@ Test(tls_stream, a_peer_that_reads_nothing_is_cut_off)
     raw.port = tls_listener_port(listener);
     raw_start(&raw);
     RUN_UNTIL(server.opened);
-    /* Disable the kernel's timeout, which would often fire first. */
+    /* Disable the kernel's TCP timeout, which would often expire before the stream's own timeout. */
     expect_eq(uv_fileno((uv_handle_t *)&((struct tls_stream *)server.stream)->tcp, &fd), 0);
     expect_eq(setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(unsigned){0}, sizeof(unsigned)), 0);
     for (int i = 0; i < 32; i++)
@@ -497,7 +498,7 @@ Test(tls_stream, a_stream_that_is_closing_when_its_certificate_expires_does_not_
                   &(struct fixture_leaf){.names = "URI:spiffe://example.org/user/a", .from_s = -60, .until_s = 2});
     connect_as("short", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    for (int i = 0; i < 10; i++) /* Until the next certificate check is scheduled. */
+    for (int i = 0; i < 10; i++) /* Run until the next certificate check is scheduled. */
         (void)uv_run(&loop, UV_RUN_NOWAIT);
     (void)usleep(2500000); /* Delays the loop. */
     stream_close(server.stream, NULL);

@@ -21,7 +21,8 @@ static bool on_read(void *arg, bool again)
     return true;
 }
 
-/* Changes the file. This repeats, because changes before the first poll has completed are not detected. */
+/* Changes the file. The timer repeats the change, because changes before the first poll has completed are not
+ * detected. */
 static void change_file(uv_timer_t *timer)
 {
     const struct watched *watched = timer->data;

@@ -1,5 +1,5 @@
-/* Tests which connection is evicted from a server that Lapse does not implement itself. It must be a silent connection
- * from the network that has the most of them, and never an active one. */
+/* Tests which connection is evicted when a server that a library implements is full. It must be a silent connection
+ * from the network that has the most silent connections, and never an active connection. */
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <sys/socket.h>

@@ -77,7 +77,7 @@ struct ring *core_ring(struct core *core)
     return f.ring;
 }
 
-/* The membership stays unknown, so streams do not send it. */
+/* The test provides no cluster membership, so streams do not send one to their points. */
 void core_membership_copy(struct core *core, struct core_membership *copy)
 {
     (void)core, (void)copy;

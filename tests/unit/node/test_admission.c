@@ -1,4 +1,4 @@
-/* Caps per principal (G8). */
+/* Tests the limits on each principal's connections and calls (guarantee G8). */
 #include <stdio.h>
 
 #include "node/edge/admission.h"

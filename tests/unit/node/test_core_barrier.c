@@ -1,4 +1,5 @@
-/* Tests calls that wait for a barrier, using a real store. The test simulates the clock, the edge and the leader. */
+/* Tests calls that wait for a barrier, using a real store. The test simulates the clock, the network thread and the
+ * leader. */
 #include <pb_decode.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -525,7 +526,7 @@ Test(core_barrier, a_bulk_revocation_completes_after_its_scan_and_its_points)
 
 struct counted {
     uint32_t n;
-    uint32_t left_ms; /* From the first receipt. */
+    uint32_t left_ms; /* The remaining wait that the first receipt reports. */
 };
 
 static bool count_receipt(pb_istream_t *stream, const pb_field_t *field, void **arg)

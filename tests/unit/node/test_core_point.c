@@ -1,5 +1,6 @@
-/* Tests the mail between a point's stream on the edge and the core. The test simulates lease_node and the store. Both
- * mailboxes use one loop, which delivers mail only when the test runs it. */
+/* Tests the messages about a point's stream between the edge (the node's network thread) and the core (the thread that
+ * owns the store). The test simulates lease_node and the store. Both mailboxes use one loop, which delivers messages
+ * only when the test runs it. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -252,7 +253,8 @@ Test(core_point, a_later_admission_replaces_one_that_still_waits)
     applied = 20;
     core_points_applied(&core);
     deliver_mail();
-    heard_is("admitted 20; "); /* The first notification, so not "again". */
+    /* This is the first admission that the stream receives, so it is not flagged as repeated. */
+    heard_is("admitted 20; ");
     close_point(point);
 }
 

@@ -1,5 +1,5 @@
-/* Tests the effect of a new deny list on open connections. Uses a real edge and real TLS. There is no core, so no
- * connection is assigned a quota slot. */
+/* Tests the effect of a new deny list on open connections. Uses the node's real network thread (the edge) and real TLS.
+ * There is no store thread, so no connection is assigned a quota slot. */
 #include <signal.h>
 
 #include "net/grpc/grpc_client.h"
@@ -13,7 +13,7 @@
 
 struct client {
     struct grpc_channel *channel; /* NULL once closed. */
-    bool ended;                   /* Its call has completed with `code`. */
+    bool ended;                   /* The client's call has completed with `code`. */
     enum lapse_code code;
 };
 
@@ -26,7 +26,8 @@ static struct client denied, others[2]; /* Oldest first. */
 static unsigned opened;
 static bool is_slow, is_drained;
 
-/* Replaces libuv's function. While `is_slow` is set, a slice has time for only one connection. */
+/* Replaces libuv's function. While `is_slow` is set, the clock advances so fast that each batch of work has time to
+ * check only one connection. */
 uint64_t uv_hrtime(void)
 {
     static uint64_t now_ns;
@@ -121,11 +122,11 @@ static enum lapse_code run_call(struct client *client)
     return client->code;
 }
 
-/* The edge does not tick, so only a reload runs a slice. */
+/* The edge's timer does not run, so connections are checked only during a reload. */
 static void set_up(void)
 {
     static struct config config = {.client.host = "127.0.0.1"};
-    static struct core core; /* It does not run, so its membership never changes. */
+    static struct core core; /* The core does not run, so the cluster membership never changes. */
     (void)signal(SIGPIPE, SIG_IGN);
     expect_eq(uv_loop_init(&loop), 0);
     dir = fixture_ca("example.org");

@@ -10,7 +10,7 @@
 Test(forced_exit, a_process_that_hangs_ends_in_time_with_the_code_for_disk_faults, .exit_code = EX_IOERR, .timeout = 60)
 {
     forced_exit_after(20);
-    forced_exit_after(3600 * 1000); /* Has no effect. */
+    forced_exit_after(3600 * 1000); /* The second call must not postpone the exit. */
     for (;;)
         (void)pause();
 }

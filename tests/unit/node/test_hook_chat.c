@@ -215,14 +215,14 @@ Test(hook_chat, each_event_has_its_sentence)
 
 Test(hook_chat, irrelevant_events_are_not_posted)
 {
-    add_event(&slack, of_grant("REQUESTED", "user:dev1", ",\"automatic\":true")); /* APPROVED follows */
-    add_event(
-        &slack,
-        "{\"revision\":9,\"barrier_id\":5,\"type\":\"EVENT_REVOKED\",\"grant\":{}}"); /* BULK_REVOCATION_COMPLETED follows */
+    /* Not announced, because an APPROVED event follows. */
+    add_event(&slack, of_grant("REQUESTED", "user:dev1", ",\"automatic\":true"));
+    /* Not announced, because BULK_REVOCATION_COMPLETED follows. */
+    add_event(&slack, "{\"revision\":9,\"barrier_id\":5,\"type\":\"EVENT_REVOKED\",\"grant\":{}}");
     add_event(&slack, "{\"revision\":9,\"type\":\"EVENT_LOCKED\",\"lock\":{\"kind\":\"LOCK_LOGIN\"}}");
     add_event(&slack,
               "{\"revision\":9,\"type\":\"EVENT_BULK_REVOCATION_COMPLETED\",\"bulk_revocation\":{\"by\":\"user:hr\"}"
-              "}"); /* It revoked no grant. */
+              "}"); /* This bulk revocation revoked no grant. */
     add_event(&slack, "{\"revision\":9,\"type\":\"EVENT_LEVEL_RAISED\"}");
     expect_eq(digest.n, 0);
     expect_not(hook_digest_add(&digest, &slack, slice_str("\x0A")), "no event");

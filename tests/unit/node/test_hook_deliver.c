@@ -53,7 +53,8 @@ struct receiver {
     int listener;
     uint16_t port;
     pthread_t thread;
-    const char *answer; /* Sent first. `more` then repeats for as long as the client reads. */
+    /* The response that the receiver sends first. It then repeats `more` for as long as the client reads. */
+    const char *answer;
     const char *more;
     bool hangs; /* Keeps the connection open instead of closing it. */
     _Atomic(int) connections;
@@ -309,7 +310,8 @@ Test(hook_deliver, a_hung_receiver_does_not_delay_shutdown)
     receiver_stop(&receiver);
 }
 
-/* The test completes only if hook_thread_stop returns, because the name server is released afterwards. */
+/* The name server responds only after hook_thread_stop has returned, so the test hangs if that function waits for the
+ * lookup. */
 Test(hook_deliver, a_silent_name_server_does_not_delay_shutdown, .timeout = 120)
 {
     struct asker asker;

@@ -245,7 +245,8 @@ Test(hooks, only_a_lock_on_a_subject_is_sent_as_caep)
     buf_free(&value);
 }
 
-/* Records come from the store, but a damaged or newer one must not crash the leader and then each of its successors. */
+/* Audit records come from the store, but a record that is damaged or from a newer release must not crash the leader,
+ * and then every later leader. */
 Test(hooks, an_invalid_record_is_undeliverable_but_not_fatal)
 {
     static const struct {

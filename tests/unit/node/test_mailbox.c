@@ -1,4 +1,4 @@
-/* Tests mail between loops. It must be delivered in order and must not starve the loop's other work. */
+/* Tests messages between event loops. They must be delivered in order and must not starve the loop's other work. */
 
 #include "base/check.h"
 #include "base/limits.h"
@@ -15,7 +15,7 @@ static struct numbered {
 } mails[MAILS];
 static uint32_t run;
 
-/* Each mail takes half of an iteration's time budget. */
+/* Each message takes half of a loop iteration's time budget. */
 static void on_mail(struct mail *mail)
 {
     expect_eq(CONTAINER_OF(mail, struct numbered, mail)->number, run, "in order");

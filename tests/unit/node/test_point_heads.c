@@ -1,5 +1,5 @@
-/* Tests audit log heads on a point's stream, with a simulated audit log. The point's stored head is checked before the
- * point is served, and new heads are sent to it. */
+/* Tests signed audit log heads on a point's stream, with a simulated audit log. The node checks the head that the point
+ * has stored before it serves the point, and sends new heads to the point. */
 #include <string.h>
 
 #include "base/check.h"

@@ -99,7 +99,7 @@ Test(point_reports, an_unrecorded_session_is_counted_and_the_stream_continues)
     send_session(true, 1);
     expect_eq(metric_get(METRIC_POINT_REPORTS_REFUSED), refused + 1);
     expect_not(f.ended);
-    /* A report that the store would reject does not close the stream either. */
+    /* A report that the store would reject does not close the stream. */
     lapse_v1_SubscribeRequest odd = {.which_kind = SAYS(session_started),
                                      .kind.session_started = {.session.size = 16, .grant_id = "no id"}};
     odd.kind.session_started.session.bytes[0] = 1;
@@ -140,11 +140,12 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
     other.kind.registration.instance.bytes[0] = 9;
     be_served();
     f.holds_writes = true;
-    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES - 2; /* As if other streams held the slots. */
+    /* Simulate other streams that occupy all but two of the node's slots for pending reports. */
+    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES - 2;
     for (unsigned i = 1; i <= 5; i++)
         send_session(true, i);
     expect_eq(f.n_asked, 2);
-    subscribe(&other); /* on the same edge */
+    subscribe(&other); /* A second stream on the same node. */
     expect_eq(f.n_asked, 2, "all slots are taken");
     answer(f.asked[0], &f.write);
     answer(f.asked[0], &f.write);
@@ -157,7 +158,8 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
 
 Test(point_reports, a_returning_point_does_not_wait_for_reports_of_others)
 {
-    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES; /* As if other streams held the slots. */
+    /* Simulate other streams that occupy all of the node's slots for pending reports. */
+    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES;
     f.registered = true;
     be_served();
     expect_eq(f.edge.reports.n_submitted, LIMIT_EDGE_POINT_WRITES);
@@ -240,7 +242,7 @@ Test(point_reports, G8_bounded_unread_results_pause_the_queue)
     char request_id[LIMIT_REQUEST_ID + 1];
     be_served();
     grpc_request_pause(f.request, true);
-    first_subscription()->writable = false; /* As if 64 KiB were in flight. */
+    first_subscription()->writable = false; /* Simulate a stream with 64 KiB of unsent output. */
     for (int i = 0; i < 100; i++) {
         (void)snprintf(request_id, sizeof request_id, "u-%d", i);
         send_use(request_id, grant_text(), 1);
@@ -248,7 +250,7 @@ Test(point_reports, G8_bounded_unread_results_pause_the_queue)
     expect_eq(f.n_written, 1 + LIMIT_POINT_WRITES, "no more than may be answered");
     grpc_request_pause(f.request, false);
     first_subscription()->writable = true;
-    /* As when the connection becomes writable. */
+    /* The node makes this call when the connection becomes writable. */
     point_writes_resume(CONTAINER_OF(first_subscription(), struct point_stream, subscription));
     fixture_run();
     expect_eq(f.n_written, 1 + 100, "until they are read");
@@ -322,7 +324,8 @@ Test(point_reports, an_exposure_report_overtakes_other_reports_and_gets_its_resu
 Test(point_reports, G8_bounded_a_flood_of_exposure_reports_waits_for_its_turn)
 {
     be_served();
-    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES; /* Other streams occupy all slots. */
+    /* Other streams occupy all of the node's slots for pending reports. */
+    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES;
     for (unsigned i = 0; i <= LIMIT_POINT_URGENT_REPORTS; i++)
         send_exposures(2 + i);
     expect_eq(f.n_written, 1 + LIMIT_POINT_URGENT_REPORTS);

@@ -1,5 +1,5 @@
-/* Tests a point's stream on the edge: the order of steps, the messages that the point receives and may send, and how
- * the stream closes. tests/e2e/test_enforcement.py covers the core and the cluster. */
+/* Tests a point's stream on the node's network thread: the order of steps, the messages that the point receives and may
+ * send, and how the stream closes. tests/e2e/test_enforcement.py covers the rest of the node and the cluster. */
 #include <stdio.h>
 #include <string.h>
 
@@ -242,7 +242,7 @@ Test(point_stream, G8_bounded_a_principal_with_too_many_streams_is_refused)
     struct grpc_request *first = f.request;
     subscribe(&another);
     expect_not(f.ended);
-    subscribe(&another); /* the fixture allows two */
+    subscribe(&another); /* The fixture allows two streams per principal. */
     assert_ended(LAPSE_RESOURCE_EXHAUSTED, "in flight");
     f.request = first;
 }
@@ -278,7 +278,8 @@ Test(point_stream, a_cursor_of_another_epoch_gets_resync_and_a_snapshot)
     expect_not_null(strstr(f.seen[1].text, "epoch"));
     expect_eq(f.seen[2].kind, KIND(snapshot_end));
     send_ack(101, 0);
-    assert_ended(LAPSE_INVALID_ARGUMENT, "101"); /* State that it received from another node does not count here. */
+    /* The point may not acknowledge a revision that it received from another node. */
+    assert_ended(LAPSE_INVALID_ARGUMENT, "101");
 }
 
 Test(point_stream, an_evicted_cursor_gets_resync_and_a_snapshot)
@@ -309,7 +310,7 @@ Test(point_stream, a_revision_that_no_quorum_knows_of_is_refused_counted_and_not
     expect_eq(f.n_written, 0);
 }
 
-/* Subscribes as a new instance, which knows a history but has no cache to resume from. */
+/* Subscribes as a new point instance, which has a position in the cluster's history but no cache to resume from. */
 static void subscribe_knowing(uint64_t epoch, uint64_t revision, const struct chain_head *head)
 {
     lapse_v1_SubscribeRequest first = registration();
@@ -567,7 +568,7 @@ Test(point_stream, changed_roles_are_checked_again)
     fixture_run();
     expect_eq(count_seen(KIND(event)), 1, "the stream continues");
     (void)lapse_fail(&f.guard, LAPSE_PERMISSION_DENIED, "not an enforcer of this scope");
-    first_subscription()->writable = false; /* so that both are in one batch */
+    first_subscription()->writable = false; /* Pause the stream, so that both events are in one batch. */
     (void)append(&(struct store_event){.type = STORE_EVENT_ROLES_CHANGED});
     (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/b");
     subscription_writable(first_subscription());
@@ -634,7 +635,7 @@ Test(point_stream, G5_a_ping_confirms_nothing_that_was_not_sent)
 Test(point_stream, a_point_need_not_read_events_of_other_points)
 {
     be_served();
-    for (int i = 0; i < 200; i++) /* more than the ring holds */
+    for (int i = 0; i < 200; i++) /* More events than the ring holds. */
         (void)append(&(struct store_event){.type = STORE_EVENT_POINT_REGISTERED});
     fixture_tick();
     expect_eq(first_subscription()->revision, newest());
@@ -711,8 +712,8 @@ Test(point_stream, G7_gapless_a_point_that_does_not_read_loses_its_cursor_and_re
     expect_eq(last_seen(KIND(snapshot_end))->revision, newest());
 }
 
-/* If each of thousands of streams were woken by the events of all others, a simultaneous start would take quadratic
- * time. */
+/* If each of thousands of streams were woken by the events about all other points, starting all points at once would
+ * take quadratic time. */
 Test(point_stream, events_of_other_points_are_read_at_the_next_poll_and_revocations_immediately)
 {
     be_served();
@@ -731,7 +732,7 @@ Test(point_stream, events_of_other_points_are_read_at_the_next_poll_and_revocati
     expect_eq(subscription->revision, newest);
 }
 
-/* --- watermarks --------------------------------------------------------------------------------------------------- */
+/* --- acknowledged revisions --------------------------------------------------------------------------------------- */
 
 Test(point_stream, watermarks_go_to_the_leases_once_and_never_back)
 {

@@ -1,4 +1,5 @@
-/* Tests the event ring, on which G7 (gapless) depends between the store and a subscriber. */
+/* Tests the ring buffer that passes events from the store to subscribers. Guarantee G7 (no gaps in a watch) depends on
+ * it. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>

@@ -1,5 +1,6 @@
-/* Tests fair scheduling of subscriptions (node/edge/subscription_scheduler.h). Uses real gRPC, a real ring, and more
- * real subscriptions than one slice can serve. The test acts as the core and runs the loop one iteration at a time. */
+/* Tests fair scheduling of subscriptions (node/edge/subscription_scheduler.h). Uses real gRPC, a real event ring, and
+ * more real subscriptions than one time slice can serve. The test replaces the thread that owns the store, and runs the
+ * loop one iteration at a time. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -28,7 +29,7 @@ struct watcher {
     struct grpc_request *request;
     bool closed, opened;
     uint64_t newest;  /* Revision of the last event. Revisions must be consecutive. */
-    uint32_t told_at; /* Loop iteration in which that event arrived. */
+    uint32_t told_at; /* Loop iteration in which the last event arrived. */
 };
 
 static struct {
@@ -36,7 +37,7 @@ static struct {
     struct edge edge;
     struct ring *ring;
     struct watcher watchers[WATCHES];
-    struct watcher asker; /* Has no watch, but makes the call `question`. */
+    struct watcher asker; /* A client that has no watch, but makes the unary call `question`. */
     struct grpc_call *question;
     struct mail mail;
     bool answered;
@@ -160,7 +161,7 @@ static void on_message(struct grpc_request *request, struct slice message)
     uint64_t revision = 0;
     struct slice event = field_of(message, lapse_v1_WatchResponse_event_tag, &revision);
     if (event.len == 0) {
-        watcher->opened = true; /* a mark */
+        watcher->opened = true; /* A message without an event only reports the position. */
         return;
     }
     (void)field_of(event, lapse_v1_Event_revision_tag, &revision);
@@ -370,7 +371,7 @@ Test(subscription_scheduler, G8_a_subscriber_that_does_not_read_blocks_no_other)
     for (int i = 0; i < SLOW; i++)
         grpc_request_pause(f.watchers[i].request, true);
     for (int k = 0; k < 200; k++) {
-        append_event(48 * 1024); /* 9 MB in all: more than a window and a queue */
+        append_event(48 * 1024); /* 9 MB in all, which exceeds the flow-control window plus the send queue. */
         run_iterations(2);
     }
     for (int k = 0; k < TURNS_MAX && count_at(FIRST + 200) < WATCHES - SLOW; k++)

@@ -1,4 +1,4 @@
-/* Tests visibility under the store's roles: what a scope restricts, and what lifts the restriction. */
+/* Tests which data a caller may see, given its roles: what a role's scope restricts, and what lifts the restriction. */
 
 #include "node/core/core_internal.h"
 #include "tests/unit/store/store_fixture.h"

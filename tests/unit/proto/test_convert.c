@@ -219,8 +219,8 @@ Test(convert, text_that_is_not_utf8_is_refused_wherever_it_is)
         {"\x12\x02\xC3\x28", 4, {LAPSE_INVALID_ARGUMENT}},     /* subject */
         {"\x22\x01\xFF", 3, {LAPSE_INVALID_ARGUMENT}},         /* an action */
         {"\x72\x03\x0A\x01\xFF", 5, {LAPSE_INVALID_ARGUMENT}}, /* the key of a label */
-        {"\x6A\x03\x1A\x01\xFF", 5, {LAPSE_INVALID_ARGUMENT}}, /* a network of the binding */
-        {"\x6A\x03\x12\x01\xFF", 5, {LAPSE_OK}},               /* its certificate's hash is bytes */
+        {"\x6A\x03\x1A\x01\xFF", 5, {LAPSE_INVALID_ARGUMENT}}, /* a network of the grant's binding */
+        {"\x6A\x03\x12\x01\xFF", 5, {LAPSE_OK}},               /* the binding's certificate hash need not be UTF-8 */
         {"\x12\x01\x1B", 3, {LAPSE_INVALID_ARGUMENT}},         /* a control character */
     };
     lapse_v1_RequestRequest *request = mem_alloc(sizeof *request);

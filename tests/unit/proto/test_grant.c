@@ -29,7 +29,7 @@ Test(grant, an_id_is_a_ulid)
     char text[GRANT_ID_TEXT_SIZE];
     struct grant_id id = grant_id_make(1469918176385LL, random), parsed;
     grant_id_format(id, text);
-    /* The time part of the specification's own example. */
+    /* The expected prefix is the time part of the example in the ULID specification. */
     expect_eq(strncmp(text, "01ARYZ6S41", 10), 0, "%s", text);
     OK(grant_id_parse(slice_str(text), &parsed));
     expect_eq(grant_id_compare(id, parsed), 0);

@@ -162,7 +162,7 @@ Test(json_call, the_last_event_id_overrides_the_start_of_the_request)
     expect_eq(last[3], 50);
 }
 
-/* Otherwise a client that loses its connection in the middle of a snapshot would never get the rest. */
+/* If a client could resume after a partial snapshot, it would never get the rest of the snapshot. */
 Test(json_call, a_snapshot_can_be_resumed_only_after_its_end)
 {
     expect(lapse_is_ok(open_stream("/lapse.v1.Grants/Watch", "{\"snapshot\":true}", "")));
@@ -181,7 +181,7 @@ Test(json_call, a_watch_from_now_on_can_be_resumed_where_it_began)
     static const char created[] = "{\"epoch\":1,\"created\":{\"revision\":9}}";
     expect(lapse_is_ok(open_stream("/lapse.v1.Grants/Watch", "{}", "")));
     expect_event(created, "id: 1-9\ndata: {\"epoch\":\"1\",\"created\":{\"revision\":\"9\"}}\n\n");
-    /* A resync may follow, so the client must keep the previous id. */
+    /* A resync may follow this message, so the client must keep its previous event ID. */
     expect(lapse_is_ok(open_stream("/lapse.v1.Grants/Watch", "{}", "1-3")));
     expect_event(created, "data: {\"epoch\":\"1\",\"created\":{\"revision\":\"9\"}}\n\n");
 }

@@ -315,7 +315,8 @@ Test(json_transcoder, a_body_that_is_too_large_is_refused_while_it_comes)
     expect(raw.reset == -1 && !raw.closed, "curl forgets the answer when it may not send the rest");
 }
 
-/* The same limit applies as for gRPC, whose messages are one eighth as long. */
+/* JSON bodies have the same limit per connection as gRPC messages, although one JSON body may be eight times as
+ * long. */
 Test(json_transcoder, all_bodies_of_a_connection_together_are_bounded)
 {
     size_t bytes = 0;

@@ -144,7 +144,8 @@ Test(policy_codec, truncated_input_is_rejected_at_any_offset)
 {
     struct policy policy = full_policy(), *decoded = NULL;
     struct buf bytes = encode_policy(&policy);
-    /* A prefix that ends after the last rule, or after one of the store's fields, is also a complete policy. */
+    /* A truncated encoding is still a complete policy if it ends after the last rule, or after one of the fields that
+     * the store adds. */
     uint32_t whole = 0;
     for (size_t len = 0; len < bytes.len; len++) {
         uint8_t *copy = malloc(len + 1);
@@ -383,14 +384,14 @@ Test(policy_validate, a_step_must_list_enough_persons)
 {
     EXPECT_RULE((rule->n_steps = 1, rule->steps[0] = (struct policy_step){2, LIST(S("user:a"))}), "steps", 0,
                 "more approvers than it lists");
-    /* The same person under two names. */
+    /* The step needs three approvers, but its list cannot match three different persons. */
     EXPECT_RULE((rule->n_steps = 1, rule->steps[0] = (struct policy_step){3, LIST(S("user:a"), S("user:b"))}), "steps",
                 0, "more approvers than it lists");
     /* Two steps that need the same approver, who counts once. */
     EXPECT_RULE((rule->n_steps = 2, rule->steps[0] = (struct policy_step){1, LIST(S("user:a"))},
                  rule->steps[1] = (struct policy_step){1, LIST(S("user:a"))}),
                 "steps", 1, "more approvers than it lists");
-    /* Two persons for three steps, any two of which would be possible. */
+    /* Three steps share only two approvers. Any two of the steps could be satisfied, but not all three. */
     EXPECT_RULE((rule->n_steps = 3, rule->steps[0] = (struct policy_step){1, LIST(S("user:a"), S("user:b"))},
                  rule->steps[1] = rule->steps[2] = rule->steps[0]),
                 "steps", 2, "more approvers than it lists");

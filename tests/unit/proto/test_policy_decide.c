@@ -1,4 +1,4 @@
-/* Which rule decides, what it requires, and the messages of refusals. */
+/* Tests which policy rule decides a request, what the rule requires, and the messages of refusals. */
 
 #include "tests/unit/proto/policy_fixture.h"
 #include "tests/unit/unit.h"
@@ -500,7 +500,8 @@ Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
     good.policy = S("p");
     good.state = GRANT_ACTIVE;
     good.requested_ms = NOW;
-    good.deadline_ms = NOW + HOURS(50); /* Approved late; only its duration counts. */
+    /* The grant was approved late. The rule limits its duration, not the time from request to deadline. */
+    good.deadline_ms = NOW + HOURS(50);
     expect(policy_still_allows(&policy, &good));
 #define EXPECT_ENDED(change)                                                                                           \
     do {                                                                                                               \

@@ -111,7 +111,8 @@ Test(principal, others_keep_their_names)
                                        "*"};
     for (size_t i = 0; i < ARRAY_LEN(kept); i++)
         expect_canonical(kept[i], kept[i]);
-    expect_canonical("user:Dev1@Partner.example", "user:dev1@partner.example"); /* Still a person, so in lower case. */
+    /* A name in another domain still denotes a person, so it is converted to lower case. */
+    expect_canonical("user:Dev1@Partner.example", "user:dev1@partner.example");
 }
 
 Test(principal, user_patterns_have_a_canonical_form_too)
@@ -140,8 +141,8 @@ Test(principal, a_logins_certificate_names_the_same_person)
     expect_canonical("lapse:user:a%252fb", "user:a%2fb");
     expect_canonical("lapse:user:..", "user:..");
     expect_rejected("lapse:user:", "has an empty user name");
-    expect_rejected("lapse:user:%40corp.example",
-                    "has an empty user name"); /* Whether or not corp.example is a local domain. */
+    /* An empty user name is rejected whether or not corp.example is a local domain. */
+    expect_rejected("lapse:user:%40corp.example", "has an empty user name");
     expect_rejected("lapse:user:%40partner.example", "has an empty user name");
     expect_rejected("lapse:user:a%40b%40c", "two domains");
     expect_rejected("lapse:user:%FF", "unprintable");
@@ -166,7 +167,8 @@ Test(principal, ambiguous_names_are_rejected_with_an_error)
     expect_canonical(longest, longest);
     longest[LIMIT_PRINCIPAL - 1] = '\xC3'; /* A truncated last character. */
     expect_rejected(longest, "assigned Unicode characters");
-    memmove(longest, longest + 5, LIMIT_PRINCIPAL - 5); /* Removes "user:", which is then added back. */
+    /* Removes the prefix "user:", which canonicalization adds back. */
+    memmove(longest, longest + 5, LIMIT_PRINCIPAL - 5);
     longest[LIMIT_PRINCIPAL - 6] = 'a';
     expect_rejected(longest, "longer than");
 }

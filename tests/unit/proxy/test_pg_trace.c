@@ -67,7 +67,8 @@ static void on_client_frame(void *arg, char type, struct slice front, uint32_t l
     pg_trace_client(fixture->trace, type, front, len, ++fixture->now_us);
 }
 
-/* Feeds the client's messages in chunks of `piece` bytes. Returns true if the trace can follow all of them. */
+/* Feeds the client's messages in chunks of `piece` bytes. Returns true if the statement tracer can interpret all of
+ * them. */
 static bool client_tries(struct fixture *fixture, size_t piece)
 {
     bool good = true;
@@ -190,7 +191,8 @@ Test(pg_trace, a_step_that_failed_or_was_skipped_changes_no_name)
     close_fixture(&fixture);
 }
 
-/* The same applies to messages that the server skips after a Describe of an unknown name. */
+/* After a Describe of an unknown name fails, the server skips the following messages. Skipped messages must not change
+ * the tracked statements. */
 Test(pg_trace, an_error_without_a_running_statement_belongs_to_a_step)
 {
     struct fixture fixture;
@@ -277,7 +279,8 @@ Test(pg_trace, parameters_of_a_statement_are_counted)
     close_fixture(&fixture);
 }
 
-/* A DO block could read its text from pg_prepared_statements and run it. */
+/* A statement that is only prepared must be logged, because a DO block could read its text from pg_prepared_statements
+ * and run it. */
 Test(pg_trace, a_prepared_but_unexecuted_statement_is_logged_at_the_end)
 {
     struct fixture fixture;
@@ -322,7 +325,7 @@ Test(pg_trace, copy_ignores_what_libpq_sends_ahead)
     close_fixture(&fixture);
 }
 
-/* After the bad row, the first Sync takes effect and later statements run. */
+/* After a bad row has failed the COPY, the server processes the first Sync and runs the later statements. */
 Test(pg_trace, a_failed_copy_hides_no_statement)
 {
     struct fixture fixture;
@@ -372,7 +375,8 @@ Test(pg_trace, a_client_that_pipelines_too_far_must_wait)
     close_fixture(&fixture);
 }
 
-/* PostgreSQL truncates a long name and accepts the statement after it, which the trace would not see. */
+/* PostgreSQL truncates a very long statement name and accepts the SQL that follows the name. The tracer would not see
+ * that SQL. */
 Test(pg_trace, a_name_that_would_hide_its_statement_is_refused)
 {
     struct buf message;
@@ -427,7 +431,8 @@ Test(pg_trace, passwords_are_left_out_and_nothing_else)
     }
 }
 
-/* With other settings, other encodings or a type of that name, the server may find SQL in or between these strings. */
+/* With other settings, other encodings or a type named "password", the server may find SQL in or between the strings
+ * that are redacted. */
 Test(pg_trace, redaction_of_a_possible_non_password_is_reported)
 {
     static const char *const cases[] = {

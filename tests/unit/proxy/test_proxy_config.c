@@ -70,7 +70,7 @@ Test(proxy_config, a_running_proxy_reloads_roles_and_settings_but_not_the_server
     expect_str_eq(running->databases[0].server, "unix:/run/postgresql/.s.PGSQL.5432");
     expect_eq(running->n_databases, 1);
 
-    /* A role that the proxy has not registered requires a restart. */
+    /* Adding a database role that the proxy did not register at startup requires a restart. */
     expect(lapse_is_ok(load_config(HEAD ORDERS "role.write = orders_admin\n", &error)), "%s", error.message);
     buf_clear(&held);
     proxy_config_apply_live(running, registered, &config, &changed, &held);
@@ -82,7 +82,8 @@ Test(proxy_config, a_running_proxy_reloads_roles_and_settings_but_not_the_server
     buf_free(&held);
 }
 
-/* Checks that the manual documents each accepted setting that the error for `wrong` lists. That list is complete. */
+/* Checks that the manual documents every setting. The error for the unknown setting `wrong` provides the complete list
+ * of accepted settings. */
 static void assert_in_manual(const char *page, const char *wrong)
 {
     char entry[64];

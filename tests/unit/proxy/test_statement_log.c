@@ -160,7 +160,7 @@ Test(statement_log, missing_statements_are_reported)
     expect(statement_lines_write(lines, "01J", &statement));
     expect_not_null(strstr(last_line(&fixture), "\"values\":[\"no\",\"\\\\xff\"]"), "%s", last_line(&fixture));
     expect_null(strstr(last_line(&fixture), "missing"));
-    statement.values = slice_of(bound, sizeof bound - 2); /* Truncated. */
+    statement.values = slice_of(bound, sizeof bound - 2); /* The parameter values are truncated. */
     statement.len = 9000;
     statement.copied = 5;
     expect(statement_lines_write(lines, "01J", &statement));

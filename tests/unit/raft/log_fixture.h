@@ -10,7 +10,7 @@
 struct node {
     struct disk *disk;
     struct log *log;        /* NULL while closed */
-    struct log_state state; /* State at the last open. */
+    struct log_state state; /* The log's state when it was last opened. */
     uint64_t segment_bytes;
     uint64_t reserve_bytes;
     struct lapse_error error; /* Error of the last call that failed. */

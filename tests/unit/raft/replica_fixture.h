@@ -28,17 +28,18 @@ struct fixture_node {
     bool wall_is_unset;               /* The kernel does not report the wall clock as synchronized. */
     const struct clock_memory *clock; /* Clock state from an earlier process in this boot, or NULL after a reboot. */
     bool cut_off;                     /* The node neither sends nor receives frames. */
-    bool is_mute;                     /* It receives frames, but its own frames are lost. */
+    bool is_mute;                     /* The node receives frames, but its own frames are lost. */
     bool hold_disk;
     bool hold_save;           /* Holds back snapshot writes, but not log writes. */
     struct storage_job *save; /* The job that hold_save holds back. */
-    bool hold_log;            /* The log must not be discarded. */
-    /* Values recorded by the observer. */
+    bool hold_log;            /* While true, the replica must not compact its log. */
+    /* Values recorded by the replica's callbacks. */
     uint32_t applied, expired, stores, warnings, fatals;
     uint32_t n_members, n_voters;
-    uint64_t led_term;    /* Latest term in which the node was reported as leader. */
-    uint32_t early_times; /* Frames sent as leader that carried a cluster time before the node knew it. */
-    uint32_t leases;      /* Number of lease frames. */
+    uint64_t led_term; /* Latest term in which the node was reported as leader. */
+    /* Number of frames that the node sent as leader with a cluster time before it had established that time. */
+    uint32_t early_times;
+    uint32_t leases; /* Number of lease frames received. */
     uint64_t lease_from, lease_life, lease_term;
     char lease[32];
     uint32_t loads;            /* Number of times that entries were loaded from disk. */

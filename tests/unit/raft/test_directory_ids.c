@@ -83,7 +83,8 @@ Test(directory_ids, a_member_that_returns_with_a_shorter_log_was_rolled_back)
     virtual_disk_free(disk);
 }
 
-/* Two of three nodes were rolled back and have run for hours when the third one connects. */
+/* The data directories of two of three nodes were rolled back. Those nodes have run for hours when the third node
+ * connects. */
 Test(directory_ids, a_rollback_is_detected_even_after_the_member_has_advanced)
 {
     struct disk *disk = virtual_disk_new();

@@ -182,8 +182,8 @@ static lapse_result sync_when_it_answers(struct disk *disk, struct disk_file *fi
     return real->sync(disk, file, error);
 }
 
-/* Otherwise a peer that triggers votes faster than the disk can write them would keep the node unresponsive for a long
- * time. */
+/* If every queued vote were written, a peer that triggers votes faster than the disk can write them would keep the node
+ * unresponsive for a long time. */
 Test(disk_thread, of_many_votes_that_wait_only_the_last_is_written)
 {
     struct rig rig;
@@ -279,7 +279,7 @@ Test(disk_posix, a_removed_file_is_gone_at_once_and_nothing_holds_its_space)
         expect_eq(ops->open(disk, "a", false, &file, NULL).code, LAPSE_NOT_FOUND);
     }
     expect_eq(ops->unlink(disk, "a", NULL).code, LAPSE_NOT_FOUND);
-    while (count_removed(path) > 0) /* Another thread closes them. */
+    while (count_removed(path) > 0) /* Another thread closes the descriptors of deleted files. */
         usleep(1000);
     ops->destroy(disk);
     remove_directory(path);

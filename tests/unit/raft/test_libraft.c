@@ -58,7 +58,7 @@ static void give_back(void *data, void *block)
     free(block);
 }
 
-/* --- One core (node 1) and its steps ------------------------------------------------------------------------------ */
+/* --- One libraft instance (node 1) and its steps ------------------------------------------------------------------ */
 
 static struct raft raft;
 static struct raft_update update; /* Result of the latest step. */
@@ -66,7 +66,7 @@ static raft_time now_ms = 1000;
 
 static void watch_memory(void)
 {
-    static struct raft_heap heap = {/* The core makes no aligned allocations. */
+    static struct raft_heap heap = {/* libraft's state machine makes no aligned allocations. */
                                     .malloc = allocate_block,
                                     .calloc = take_zeroed,
                                     .realloc = take_more,
@@ -118,8 +118,8 @@ static struct raft_entry configuration_entry(unsigned voters, raft_term term)
     return entry;
 }
 
-/* Returns `n` entries of term 1 that share a batch. The first is `first` if that has a type. The others are
- * commands. */
+/* Returns `n` entries of term 1 that share a batch. The first entry is `first`, unless its type is 0. All other entries
+ * are commands. */
 static struct raft_entry *entries_of(struct raft_entry first, unsigned n)
 {
     struct raft_entry *entries = raft_calloc(n, sizeof *entries);
@@ -137,7 +137,7 @@ static void setup(void)
     raft_set_election_timeout(&raft, ELECTION_MS);
 }
 
-/* Starts the core with `n` entries on disk, the first of which is the configuration. */
+/* Starts libraft with `n` entries on disk, the first of which is the configuration. */
 static void start_core(unsigned voters, unsigned n)
 {
     setup();
@@ -265,7 +265,7 @@ Test(libraft, entries_of_a_leader_are_ours_if_they_are_to_be_written_and_freed_o
     expect(update.flags & RAFT_UPDATE_ENTRIES);
     expect(update.entries.batch == entries + 1 && update.entries.n == 1 && update.entries.index == 3);
     raft_free(batch);
-    /* First all entries are already in the log. Then an entry before them is missing. */
+    /* Deliver a batch whose entries are all in the log already, and then a batch whose preceding entry is missing. */
     entries[0].batch = entries[1].batch = raft_malloc(1);
     expect_eq(deliver_entries(1, 1, entries, 2, 0), 0);
     expect(!(update.flags & RAFT_UPDATE_ENTRIES) && !is_in_use(entries[0].batch));

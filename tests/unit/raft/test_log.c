@@ -141,7 +141,7 @@ Test(log, adjacent_appends_share_one_sync)
 {
     struct node node = new_node(1 << 20);
     struct storage_job *jobs[8];
-    /* Past the small first segment, so that none of the jobs has to start another. */
+    /* Fill the small first segment, so that none of the jobs below has to start a new segment. */
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 20)));
     for (uint64_t i = 0; i < 8; i++) {
         jobs[i] = job_append(22 + i, 1, &nonces[22 + i], 1);
@@ -360,7 +360,7 @@ Test(log, a_damaged_transfer_is_never_installed)
     expect_eq(node_receive(&node, blob_slice(bytes), 256, 51, 1).code, LAPSE_DATA_LOSS,
               "another snapshot than announced");
     expect(lapse_is_ok(node_receive(&node, blob_slice(bytes), 256, 50, 1)));
-    /* None of that touched the log. */
+    /* Receiving these snapshots has not changed the log. */
     expect(lapse_is_ok(node_append(&node, 2, 1, nonces, 1)));
     blob_unref(bytes);
     node_free(&node);

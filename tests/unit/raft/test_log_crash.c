@@ -55,8 +55,8 @@ static bool rest_matches(const struct log_state *state, const struct model_state
            slice_equal(blob_slice(state->snapshot.configuration), slice_str("configuration"));
 }
 
-/* Returns true if the operation in progress could have left the log in its current state. That state then becomes the
- * acknowledged one. */
+/* Returns true if the operation in progress could have left the log in its current state. The model then treats the
+ * current state as acknowledged. */
 static bool model_accepts(struct model *model)
 {
     const struct log_state *state = &model->node.state;

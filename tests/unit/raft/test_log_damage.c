@@ -12,8 +12,8 @@
 
 static uint64_t nonces[LAST + 1];
 
-/* Returns a small directory with every kind of content: several segments, a vote, a snapshot and unsynced
- * watermarks. */
+/* Returns a small directory with every kind of content: several segments, a vote, a snapshot and unsynced watermarks
+ * (records of the last acknowledged index). */
 static struct node sample_node(void)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 1024};
@@ -46,8 +46,8 @@ static bool is_intact(const struct node *node)
     return true;
 }
 
-/* Opens a damaged copy. It must either be intact, or be left unchanged and rejected with a message that names the file
- * and the recovery step. */
+/* Opens a damaged copy of the directory. The log must either open intact, or be left unchanged and rejected with a
+ * message that names the file and the recovery step. */
 static bool check_damaged_copy(struct node *node, const char *file, const char *how, uint64_t at)
 {
     struct disk *before = virtual_disk_clone(node->disk);
@@ -233,7 +233,7 @@ Test(log_damage, a_vote_survives_damage_to_one_copy_and_not_to_both)
         expect(lapse_is_ok(node_open(&node)), "%s", node.error.message);
         expect(node.state.term == 2 && node.state.voted_for == 3);
         node_close(&node);
-        /* Opening repaired the first copy, so the other copy may now be damaged. */
+        /* Opening the log repaired the first copy of the vote, so the test can now damage the other copy. */
         expect(virtual_disk_flip(node.disk, copy == 0 ? "vote-1" : "vote-0", 20, 1));
         expect(lapse_is_ok(node_open(&node)), "%s", node.error.message);
         expect(node.state.term == 2 && node.state.voted_for == 3);
@@ -300,8 +300,8 @@ Test(log_damage, less_log_than_was_acknowledged_is_refused)
     node_free(&node);
 }
 
-/* This also holds without any unsynced watermark, because the watermark written at the next start records the log's
- * extent. */
+/* A lost entry is detected even without an unsynced watermark (a record of the last acknowledged index), because each
+ * start durably records the log's last index. */
 Test(log_damage, less_log_than_the_durable_mark_knows_is_refused_without_hints)
 {
     struct node node = sample_node();
@@ -312,7 +312,8 @@ Test(log_damage, less_log_than_the_durable_mark_knows_is_refused_without_hints)
     node_free(&node);
 }
 
-/* A synced entry is damaged and no watermark covers it. The later records prove that it had been written. */
+/* A synced entry is damaged, and the last acknowledged index on disk is lower. The later records prove that the entry
+ * had been written completely. */
 Test(log_damage, a_later_record_proves_that_a_bad_one_is_corrupt)
 {
     struct node node = sample_node();
@@ -340,8 +341,8 @@ static size_t payload_size(uint64_t nonce)
     return size;
 }
 
-/* The disk loses the zeroing of a replaced suffix. An intact old record with the next index and a later term then
- * directly follows the new records. Only the checksum chain shows that it is stale. */
+/* The disk loses the write that zeroed a replaced suffix of the log. An intact old record with the next index and a
+ * later term then directly follows the new records. Only the checksum chain shows that the old record is stale. */
 Test(log_damage, a_replaced_record_never_reappears_after_its_successor)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 1 << 14};

@@ -24,7 +24,7 @@ struct node {
     bool closed;
     bool close_on_frame;
     struct log_position heard; /* Log position that another node reported. */
-    bool suspects;             /* Treats every peer's directory as rolled back. */
+    bool suspects;             /* If true, the node treats every peer's data directory as rolled back. */
     char members[24];          /* Membership that another node reported. */
     unsigned accused;
 };
@@ -498,7 +498,8 @@ Test(peers, a_second_process_with_the_same_identity_is_refused_while_the_first_l
                     nodes[3].last_error.message);
     expect(is_linked(2, 1));
     close_node(&nodes[2]);
-    RUN_UNTIL(peers_is_up(nodes[3].peers, 1, true)); /* Accepted once the first process is gone. */
+    /* The second process is accepted once the first process has disconnected. */
+    RUN_UNTIL(peers_is_up(nodes[3].peers, 1, true));
 }
 
 Test(peers, a_node_that_dials_itself_under_another_address_is_notified)
@@ -766,7 +767,7 @@ Test(peers, a_renewed_certificate_is_seen_by_others_and_no_link_is_down_for_it)
     unsigned ups = nodes[1].ups + nodes[2].ups;
     peers_set_identity(nodes[1].peers, renewed);
     tls_identity_unref(renewed);
-    /* Both links, each reported by both ends. */
+    /* The nodes have one connection in each direction, and both ends report each reconnect. */
     RUN_UNTIL(nodes[1].ups + nodes[2].ups >= ups + 4);
     expect(peers_certificate(nodes[2].peers, 1, &now));
     expect_lt(now.until_s, before.until_s);

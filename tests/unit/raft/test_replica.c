@@ -69,7 +69,7 @@ Test(replica, nothing_leaves_before_the_vote_is_durable)
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].hold_disk = true;
     fixture_run(fixture, 2000);
-    /* Pre-votes are not binding, so they may be sent. No new term can start. */
+    /* A pre-vote changes no persistent state, so the nodes may still send pre-votes. No new term can start. */
     for (uint32_t i = 0; i < 3; i++)
         expect_neq(fixture_status(&fixture->nodes[i]).state, REPLICA_LEADER);
     for (uint32_t i = 0; i < 3; i++)
@@ -180,7 +180,8 @@ Test(replica, a_write_with_a_key_survives_the_leader_that_it_was_sent_to)
     fixture_free(fixture);
 }
 
-/* Otherwise a retry could assign a role again that has been removed in the meantime. */
+/* Once the store has dropped the write's idempotency key, a retry could assign a role again that has been removed in
+ * the meantime. */
 Test(replica, a_write_is_not_sent_again_when_its_key_may_be_forgotten)
 {
     struct fixture *fixture = three();

@@ -115,9 +115,9 @@ Test(replica_backup, a_second_backup_waits_for_the_first)
     struct lapse_error error;
     node->hold_disk = true;
     struct taken *first = begin_backup(node, true);
-    fixture_run(fixture, 1); /* Its file is being written. */
+    fixture_run(fixture, 1); /* The first backup's file is now being written. */
     expect_eq(replica_backup_begin(node->replica, &other, &error).code, LAPSE_UNAVAILABLE);
-    replica_backup_end(node->replica, &other); /* It never began, so this has no effect. */
+    replica_backup_end(node->replica, &other); /* This backup never began, so ending it has no effect. */
     expect_eq(replica_backup_begin(node->replica, &other, &error).code, LAPSE_UNAVAILABLE);
     end_backup(first);
     struct taken *second = begin_backup(node, true);

@@ -19,7 +19,7 @@ Test(replica_disk, G1_a_leader_whose_disk_hangs_hands_over_and_nothing_acknowled
     struct fixture *fixture = three_that_notice_soon();
     struct fixture_node *old = fixture_leader(fixture);
     old->hold_disk = true;
-    fixture_fill(old, 5, 10); /* The other nodes persist them. */
+    fixture_fill(old, 5, 10); /* The writes commit, because the other nodes persist them. */
     expect_eq(fixture_leader(fixture), old);
     fixture_run(fixture, HANGS_MS + 100);
     struct fixture_node *leader = fixture_leader(fixture);
@@ -95,7 +95,8 @@ Test(replica_disk, a_slow_disk_is_not_mistaken_for_a_slow_network)
         fixture->nodes[i].hold_disk = &fixture->nodes[i] != leader;
     for (uint32_t i = 0; i < 20; i++) {
         fixture_write(leader, &writes[i], 10 + i, 10 + i, 60000);
-        fixture_run(fixture, 5); /* Less than a heartbeat, whose response would come first. */
+        /* Shorter than the heartbeat interval, or a heartbeat's response would arrive before the write's. */
+        fixture_run(fixture, 5);
         for (uint32_t k = 0; k < fixture->n; k++)
             (void)fixture_do_job(&fixture->nodes[k]);
         fixture_run(fixture, 10);

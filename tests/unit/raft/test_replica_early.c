@@ -50,7 +50,8 @@ Test(replica_early, the_others_elect_within_milliseconds_when_the_leaders_proces
         struct fixture_node *leader = fixture_leader(fixture);
         expect_leq(fixture->now_us - from_us, 10000);
         expect_eq(fixture_status(leader).term, term + 1);
-        expect_eq(leader->id, old->id == 1 ? 2 : 1); /* The lowest ID starts first, and the others wait for it. */
+        /* The node with the lowest ID starts an election first, and the other nodes wait for it. */
+        expect_eq(leader->id, old->id == 1 ? 2 : 1);
         expect_eq(begun(fixture), 1);
         fixture_fill(leader, 10, 1);
         fixture_free(fixture);
@@ -153,7 +154,8 @@ Test(replica_early, a_node_that_has_voted_waits_before_it_campaigns)
     fixture_kill(old);
     a->hold_disk = b->hold_disk = true;
     tell_all(fixture, old);
-    fixture_run(fixture, 17); /* The first vote is still being written; the second node was due at 15 ms. */
+    /* The first candidate is still writing its vote. The second node would have started an election at 15 ms. */
+    fixture_run(fixture, 17);
     expect_eq(begun(fixture), 1);
     a->hold_disk = b->hold_disk = false;
     fixture_run(fixture, 5);
@@ -202,7 +204,7 @@ Test(replica_early, a_wrong_hint_leaves_the_election_timeout_unchanged)
     replica_peer_gone(misled->replica, leader->id);
     fixture_run(fixture, 50);
     for (int i = 0; i < 5; i++) {
-        leader->cut_off = true; /* Shorter than any node's timeout. */
+        leader->cut_off = true; /* The partition is shorter than any node's election timeout. */
         fixture_run(fixture, 40);
         expect_eq(fixture_status(misled).state, REPLICA_FOLLOWER);
         expect_eq(fixture_status(misled).leader, leader->id);
@@ -241,7 +243,8 @@ Test(replica_early, wrong_hints_to_all_cost_no_more_than_an_election_and_become_
     }
     for (uint32_t i = 0; i < 3; i++)
         hints += taken(&fixture->nodes[i]);
-    /* Each node takes at most one hint per election timeout of 150 ms, plus a few at the start. */
+    /* Each node acts on at most one report that the leader has exited per election timeout of 150 ms, plus a few
+     * reports at the start. */
     expect_leq(hints, 3 * (10000 / 150 + 5));
     expect_leq(fixture_status(fixture_leader(fixture)).term - term, 2 * (10000 / 150 + 5));
     fixture_free(fixture);
@@ -256,7 +259,7 @@ Test(replica_early, a_repeatedly_misled_follower_ignores_hints)
         replica_peer_gone(misled->replica, leader->id);
         fixture_run(fixture, 30);
     }
-    /* Within 30 s, hints are taken at 0, 1, 3, 7 and 15 s. */
+    /* Within 30 s, the node acts on the false reports of the leader's exit only at 0, 1, 3, 7 and 15 s. */
     expect_leq(taken(misled), 5);
     expect_eq(fixture_status(misled).hints.wrong, taken(misled));
     expect_eq(fixture_status(leader).term, term);
@@ -321,8 +324,8 @@ static struct fixture *far_apart(uint32_t n)
     return fixture;
 }
 
-/* Kills a far node. The others detect this when their connections close and new ones are refused, which is after all
- * its frames have arrived. */
+/* Kills a distant node. The other nodes detect this when their connections close and new ones are refused, which
+ * happens after all its frames have arrived. */
 static void kill_far(struct fixture_node *node)
 {
     fixture_kill(node);
@@ -339,7 +342,7 @@ Test(replica_early, between_far_nodes_one_election_is_enough_too)
         kill_far(old);
         int64_t from_us = fixture->now_us;
         struct fixture_node *leader = fixture_leader(fixture);
-        /* Pre-vote, vote, and the first entry. */
+        /* The election takes three round trips: the pre-vote, the vote and the first entry. */
         expect_leq(fixture->now_us - from_us, 620000, "%ld us, %u terms", (long)(fixture->now_us - from_us),
                    (unsigned)(fixture_status(leader).term - term));
         expect_eq(fixture_status(leader).term, term + 1);
@@ -395,7 +398,8 @@ Test(replica_early, an_election_timeout_that_is_too_short_for_the_distance_is_le
     fixture_free(fixture);
 }
 
-/* The same applies to the maximum age of a command in flight, which is always at least one round trip old. */
+/* The maximum age of a forwarded command must also grow with the distance, because the command is always at least one
+ * round trip old. */
 Test(replica_early, a_write_on_a_far_follower_takes_effect_whatever_the_election_timeout)
 {
     struct fixture *fixture = fixture_new(3, 3);
@@ -414,7 +418,8 @@ Test(replica_early, a_write_on_a_far_follower_takes_effect_whatever_the_election
 
 /* --- a silent leader ---------------------------------------------------------------------------------------------- */
 
-/* Learning period. A node that has just become a follower waits for the full election timeout. */
+/* Time that a follower needs to learn the normal delays of the leader's heartbeats. Until then, it waits for the full
+ * election timeout. */
 #define LEARNING_MS 61000
 
 Test(replica_early, a_leader_that_falls_silent_is_replaced_within_100_ms)
@@ -509,7 +514,7 @@ Test(replica_early, a_leader_that_is_often_briefly_silent_gets_a_longer_timeout)
         leader->cut_off = true;
         fixture_run(fixture, silence_ms);
         leader->cut_off = false;
-        fixture_run(fixture, 5000); /* Keeps the next hint from being rate-limited. */
+        fixture_run(fixture, 5000); /* Wait, so that the rate limit does not suppress the next early election. */
         expect_eq(fixture_status(leader).term, term, "after %d ms", silence_ms);
     }
     fixture_free(fixture);

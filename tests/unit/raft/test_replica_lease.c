@@ -1,5 +1,5 @@
-/* Tests what leases need from a replica: frames bound to a term, evidence of leadership, and writes that only the
- * current leader can commit. */
+/* Tests what leases need from a replica: frames bound to a term, the time of the leader's last contact with a majority,
+ * and writes that only the current leader can commit. */
 
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"

@@ -1,4 +1,5 @@
-/* The pure parts of the replica: cluster time, evidence, flow control, the tail of the log, members, the outbox. */
+/* Tests the replica's parts that do no I/O: cluster time, the leader's contact with a majority, flow control, the tail
+ * of the log, members and the outbox. */
 
 #include "raft/consensus/members.h"
 #include "raft/consensus/tail.h"
@@ -22,7 +23,7 @@ static bool establish_time(struct cluster_clock *clock, const uint64_t *voters, 
     return cluster_clock_establish(clock, &(struct clock_voters){3, voters, n, wall_us}, now_us, SECOND);
 }
 
-/* Delivers a clock sample from a sender whose own bounds are exact. */
+/* Delivers a clock sample from a sender that has no uncertainty about cluster time. */
 static void deliver_sample(struct cluster_clock *clock, uint64_t from, bool leader, uint64_t era, int64_t time_us,
                            int64_t wall_us, int64_t echo_us, int64_t now_us)
 {
@@ -49,7 +50,8 @@ static int64_t get_fast_leader_time(int64_t boot_us)
     return WALL + boot_us * 101 / 99;
 }
 
-/* Receives a frame from that leader without any delay, so that only the allowance for drift keeps the bound valid. */
+/* Receives a frame from a leader whose clock is 1 % fast. The frame has no delay, so only the allowance for drift keeps
+ * the upper bound on cluster time valid. */
 static void receive_from_fast_leader(struct cluster_clock *clock, int64_t boot_us)
 {
     deliver_sample(clock, 1, true, 1, get_fast_leader_time(boot_us), 0, boot_us, boot_us);
@@ -73,7 +75,7 @@ Test(cluster_clock, G3_the_upper_bound_holds_during_and_after_a_partition)
     cluster_clock_init(&clock);
     receive_from_fast_leader(&clock, SECOND);
     expect_geq(cluster_clock_upper(&clock, 5 * SECOND), get_fast_leader_time(5 * SECOND));
-    /* The first frame after the partition echoes a stamp from before it. */
+    /* The first frame after the partition echoes a timestamp that this node sent before the partition. */
     deliver_sample(&clock, 1, true, 1, get_fast_leader_time(5 * SECOND), 0, SECOND, 5 * SECOND);
     expect_geq(cluster_clock_upper(&clock, 5 * SECOND), get_fast_leader_time(5 * SECOND));
 }
@@ -105,7 +107,8 @@ Test(cluster_clock, G3_the_upper_bound_follows_a_new_leader_that_continues_from_
     struct cluster_clock clock;
     cluster_clock_init(&clock);
     deliver_sample(&clock, 1, true, 1, WALL + 5 * SECOND, 0, 5 * SECOND, 5 * SECOND);
-    /* The new leader is 80 ms ahead. Its frame takes 90 ms, so it does not contradict the old bound. */
+    /* The new leader's cluster time is 80 ms ahead. Its frame takes 90 ms, so the frame does not contradict this node's
+     * previous upper bound. */
     const int64_t sent_us = 5 * SECOND + 10000, received_us = sent_us + 90000, time_us = WALL + sent_us + 80000;
     struct clock_sample sample = {2, true, 1, time_us, 0, sent_us, time_us, .term = 2};
     (void)cluster_clock_observe(&clock, &sample, received_us, WALL);
@@ -166,8 +169,8 @@ Test(cluster_clock, with_wide_bounds_a_leader_continues_from_an_early_time)
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), 107 * SECOND);
 }
 
-/* Between far nodes, the bounds are always a round trip apart. If each leader continued from the upper bound, every
- * election would permanently advance cluster time. */
+/* Between distant nodes, a follower's lower and upper bounds on cluster time are always a round trip apart. If each new
+ * leader continued from its upper bound, every election would permanently advance cluster time. */
 Test(cluster_clock, a_new_leader_of_distant_nodes_continues_from_the_time_of_the_last_one)
 {
     for (int64_t way_us = 1000; way_us <= 240000; way_us += 1000) {

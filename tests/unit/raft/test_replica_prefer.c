@@ -16,7 +16,8 @@ struct three {
 static struct three start_cluster(void)
 {
     struct fixture *fixture = fixture_new(3, 3);
-    fixture->options.heartbeat_ms = 50; /* These tests simulate minutes. */
+    /* A long heartbeat interval saves CPU time, because these tests simulate minutes. */
+    fixture->options.heartbeat_ms = 50;
     fixture->options.election_timeout_ms = 300;
     fixture_start_all(fixture);
     struct fixture_node *first = fixture_leader(fixture);

@@ -117,13 +117,13 @@ Test(replica_read, a_new_leader_defers_a_read_until_it_knows_the_commit_index)
     expect(fixture_status(old).leader == next->id && read.done == 0);
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].hold_disk = false;
-    fixture_run(fixture, 4 * WAY_MS); /* Too short for a second request. */
+    fixture_run(fixture, 4 * WAY_MS); /* This time is too short for a second request to the leader. */
     expect(read.done == 1 && lapse_is_ok(read.result));
     fixture_free(fixture);
 }
 
-/* Otherwise the caller could get a rejection for the first attempt, and the second attempt could take effect
- * afterwards. */
+/* If the read ignored an attempt that arrives with it, the caller could get a rejection for the first attempt of a
+ * write, and the second attempt could take effect afterwards. */
 Test(replica_read, the_whole_log_includes_an_attempt_that_arrives_with_the_read)
 {
     struct fixture *fixture = three();

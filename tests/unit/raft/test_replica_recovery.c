@@ -56,7 +56,7 @@ Test(replica, a_follower_that_fell_behind_gets_a_snapshot)
     expect_eq(behind->stores, 1);
     expect_eq(fixture_status(behind).snapshots_installed, 1);
     assert_equal_stores(fixture);
-    /* The state also survives a restart of that node. */
+    /* The state also survives a restart of the node that was behind. */
     fixture_kill(behind);
     fixture_start(behind);
     fixture_run(fixture, 300);
@@ -97,7 +97,7 @@ static struct fixture *with_snapshots_by_length(void)
     return fixture;
 }
 
-/* The snapshot threshold is small here, and so is the amount of log that may be held back. */
+/* The snapshot threshold is small here, and so is the amount of log whose compaction may be delayed. */
 Test(replica, the_driver_can_delay_log_compaction_up_to_a_limit)
 {
     struct fixture *fixture = with_snapshots_by_length();

@@ -95,8 +95,8 @@ Test(replica, a_change_of_leader_and_stepped_wall_clocks_do_not_move_a_deadline)
     fixture_free(fixture);
 }
 
-/* Followers treat the leader's time as cluster time, and thus as an upper bound. A premature value would let a point
- * permit access for too long. */
+/* Followers treat the leader's time as an upper bound on cluster time. A value that the leader sent before it had
+ * established the time could be too low, and would let a point permit access for too long. */
 Test(replica, a_new_leader_reports_no_time_before_it_has_established_it)
 {
     struct fixture *fixture = three();
@@ -175,7 +175,7 @@ static bool is_unverified(struct fixture *fixture)
     return store_cluster_time(replica_store(fixture_leader(fixture)->replica))->unverified;
 }
 
-/* A machine's clock has one minute to become synchronized. */
+/* After a cold start, the nodes wait one minute for their wall clocks to become synchronized. */
 Test(replica, after_a_cold_start_time_is_unverified_until_the_wall_clocks_are_set)
 {
     struct fixture *fixture = three();

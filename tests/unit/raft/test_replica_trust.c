@@ -74,11 +74,11 @@ Test(replica, an_entry_that_was_replaced_while_it_was_written_is_not_acknowledge
     struct fixture_node *node = &fixture->nodes[0];
     node->hold_disk = true;
     fixture_start(node);
-    lead_by_hand(node, 2, 5, 2, 1, 2); /* 3 and 4 of term 5 */
-    lead_by_hand(node, 3, 6, 3, 5, 1); /* 4 of term 6 instead */
+    lead_by_hand(node, 2, 5, 2, 1, 2); /* entries 3 and 4 of term 5 */
+    lead_by_hand(node, 3, 6, 3, 5, 1); /* replaces entry 4 with one of term 6 */
     expect_eq(last_result(fixture, 3).type, 0, "nothing is durable yet");
-    expect(fixture_do_job(node)); /* term 5 */
-    expect(fixture_do_job(node)); /* 3 and 4 of term 5 */
+    expect(fixture_do_job(node)); /* persists term 5 */
+    expect(fixture_do_job(node)); /* persists entries 3 and 4 of term 5 */
     replica_flush(node->replica);
     expect_eq(last_result(fixture, 3).type, 0, "term 6 is not durable yet");
     expect(fixture_do_job(node));
@@ -343,7 +343,7 @@ Test(replica, a_removed_node_and_the_nodes_that_it_named_are_ignored)
     fixture_free(fixture);
 }
 
-/* A setting may still name nodes that have since been removed. */
+/* The configured list of peers may still name nodes that have since been removed. */
 Test(replica, the_configured_peers_are_dropped_when_one_of_them_reports_the_membership)
 {
     struct fixture *fixture = with_snapshots(4, 3);

@@ -29,7 +29,8 @@ static struct fixture *nearly_due(int64_t way_ms)
         expect(lapse_is_ok(replica_transfer(fixture_leader(fixture)->replica, leader->id, NULL)));
     fixture_run(fixture, 100);
     fixture->way_us = way_ms * 1000;
-    for (uint32_t i = 0; way_ms > 0 && i < 3 * 25; i++) { /* Until all have replaced the shorter latency. */
+    /* Run until all nodes have measured the new, longer latency. */
+    for (uint32_t i = 0; way_ms > 0 && i < 3 * 25; i++) {
         replica_tick(fixture->nodes[i % 3].replica);
         fixture_run(fixture, 334);
     }

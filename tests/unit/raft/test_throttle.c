@@ -1,4 +1,5 @@
-/* Tests the leader's pacing: sizing slices of deadlines by their duration, and pausing under pressure. */
+/* Tests the leader's pacing: how it sizes the batches of expired deadlines by their processing time, and how it pauses
+ * under pressure. */
 
 #include "base/limits.h"
 #include "raft/time/throttle.h"
@@ -13,8 +14,8 @@ static struct throttle new_throttle(void)
     return throttle;
 }
 
-/* Returns the slice size after it has settled, when each deadline takes `each_us`. With `busy`, clients write
- * continuously. */
+/* Returns the batch size after it has settled, when processing each deadline takes `each_us`. With `busy`, clients
+ * write continuously. */
 static uint32_t settled_slice(int64_t each_us, bool busy)
 {
     struct throttle throttle = new_throttle();

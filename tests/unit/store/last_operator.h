@@ -6,8 +6,8 @@
 #include "proto/model.h"
 #include "store/store.h"
 
-/* Returns true if some principal is an operator by its exact name, is not locked, and has a role that is not
- * short-lived. */
+/* Returns true if some principal has the operator role under its exact name, is not locked, and does not hold that role
+ * only briefly. */
 static inline bool fixture_has_operator(const struct store *store)
 {
     struct role_binding binding;

@@ -19,13 +19,13 @@ struct points_log {
     int n_evidence;
     enum store_event_type types[512];
     uint64_t revisions[512], barriers[512];
-    uint64_t named[512]; /* The barrier that each event names for the access that it ended. */
+    uint64_t named[512]; /* For each event that ends access, the ID of the barrier that the event refers to. */
     int points[512];     /* Number of points that each barrier waits for, or -1 if not reported. */
     struct point point;  /* From the last point event. Its strings are no longer valid. */
     struct barrier barrier;
     struct grant_id grant;
     int64_t session_ended_ms;
-    struct grant_id other_grants[2]; /* From the session events, in order. */
+    struct grant_id other_grants[2]; /* The `other_grant` of each session event, in order. */
     uint32_t n;
 };
 

@@ -396,8 +396,8 @@ static struct model_role *find_binding(struct model *model, const char *member)
     return NULL;
 }
 
-/* Returns true if the grant must wait for an unknown subject. The model has no logins, so only a certificate makes a
- * subject known. */
+/* Returns true if the grant cannot start because the store has no record of its subject yet. The model has no logins,
+ * so only a registered certificate creates such a record. */
 static bool must_wait(struct model *model, const struct model_grant *grant)
 {
     const struct model_role *role = find_binding(model, grant->subject);
@@ -572,7 +572,8 @@ static enum lapse_code apply_use(struct model *model, struct model_grant *grant,
     return LAPSE_OK;
 }
 
-/* Ends the whole chain of extensions, so that no access remains after it is given up or revoked. */
+/* Ends the whole chain of extensions, so that no access remains after one grant in the chain is completed or
+ * revoked. */
 static void end_others(struct model *model, struct model_grant *grant, int state, const char *who)
 {
     struct model_grant *others[LIMIT_EXTENSIONS], *other = grant;
@@ -703,7 +704,7 @@ static enum lapse_code set_roles(struct model *model, const struct command *comm
         return LAPSE_NOT_FOUND;
     if ((command->set_roles.roles & ROLE_OPERATOR) == 0 && (bound & ROLE_OPERATOR) != 0 && !other_operator)
         return LAPSE_FAILED_PRECONDITION;
-    /* The first operator's binding gets its expiry time with the first change of any roles. */
+    /* The first operator's role assignment gets its expiry time with the first change of any roles. */
     for (struct model_role *role = model->roles; role < model->roles + model->n_roles; role++)
         if ((role->roles & ADMIN_ROLES) != 0 && role->expires_ms == 0 && strcmp(role->member, member) != 0)
             bind_roles(model, role->member, role->roles);

@@ -54,7 +54,7 @@ struct model_role {
     char member[32];
     uint32_t roles;
     bool certified;     /* The member has registered a certificate. */
-    int64_t expires_ms; /* Expiry of its admin roles, or 0. No run lasts that long. */
+    int64_t expires_ms; /* Expiry time of the member's admin roles, or 0. No test run reaches that time. */
 };
 
 struct model {

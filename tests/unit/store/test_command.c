@@ -188,7 +188,8 @@ Test(command, receipts_per_command_are_limited)
         result = receipts_add(&bytes, &receipt);
     expect_eq(result.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_eq(n - 1, LIMIT_RECEIPTS_PER_COMMAND);
-    /* For batches of instances, the size in bytes is the limit: all accepted receipts must fit in one command. */
+    /* A receipt can list many point instances, so the limit is on the size in bytes: all accepted receipts must fit in
+     * one command. */
     static struct random_id others[16];
     memset(others, 'r', sizeof others);
     receipt.others = slice_of(others, sizeof others);

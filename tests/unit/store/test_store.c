@@ -241,7 +241,8 @@ Test(store, roles_are_the_union_of_all_bindings_that_match)
     expect_eq(store_roles_of(store, slice_str("a")), 1);
     expect_eq(store_roles_of(store, slice_str("c")), 0);
     expect_eq(store_roles_of(store, slice_str("")), 0);
-    /* A caller chose its own name, and with it the bytes after "a" or "ab". */
+    /* The caller chose the rest of its name after the first `n` bytes (the last argument), so roles for longer prefixes
+     * do not apply. */
     expect_eq(store_roles_by_choice(store, slice_str("abc"), 1), 14);
     expect_eq(store_roles_by_choice(store, slice_str("abc"), 2), 12);
     expect_eq(store_roles_by_choice(store, slice_str("abcd"), 3), 0);
@@ -289,7 +290,8 @@ Test(store, a_child_has_no_more_than_its_parent)
     store_free(store);
 }
 
-/* Only the parent's subject can present the parent's identity. */
+/* A delegated grant is bound to its own subject, because only the parent's subject can present the identity in the
+ * parent's binding. */
 Test(store, a_delegated_grant_is_bound_to_its_subject)
 {
     struct store *store = fixture_store(NULL);
@@ -559,7 +561,7 @@ Test(store, a_listing_continues_while_grants_are_added_and_removed)
         struct fixture_random random = {f};
         int64_t now = T0;
         while (store_list(store, &filters[f], &cursor, 1 + fixture_pick(&random, 8), count_visit, &seen)) {
-            /* Remove some, including the last one seen, and add one. */
+            /* Between two pages, end some random grants and add one. */
             for (int k = 0; k < 3; k++) {
                 uint64_t victim = 1 + fixture_pick(&random, 300);
                 enum grant_state state = fixture_state(store, victim);
@@ -655,7 +657,8 @@ Test(store, a_check_finds_the_grant_with_the_latest_deadline_that_allows)
     store_free(store);
 }
 
-/* Grants 1 (of another resource, ended last), 2 (other actions) and 3 have ended. Grant 3 would have allowed. */
+/* Grants 1 (of another resource, ended last), 2 (other actions) and 3 have ended. Only grant 3 would have allowed the
+ * access. */
 Test(store, a_refusal_names_the_grant_that_would_have_allowed_and_has_just_ended)
 {
     for (int many = 0; many <= 1; many++) { /* Also covers the lookup by resource. */

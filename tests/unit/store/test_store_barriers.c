@@ -32,7 +32,7 @@ Test(store_barriers, a_revocation_waits_for_the_points_in_its_scope_and_no_other
     points_finish(store);
 }
 
-/* Subjects other than the one that completes the task also lose access. */
+/* When a subject completes its grant, the subjects of grants that were delegated from it also lose access. */
 Test(store_barriers, points_confirm_the_end_of_what_was_derived)
 {
     struct store *store = fixture_store(NULL);
@@ -313,7 +313,7 @@ Test(store_barriers, open_barriers_are_walked_from_the_oldest)
         after = barrier.id;
     }
     expect_not(store_barrier_next_open(store, after, &barrier));
-    /* This also works after a barrier that has completed in the meantime. */
+    /* The iteration can also continue from a barrier that has completed in the meantime. */
     expect(store_barrier_next_open(store, ids[1], &barrier) && barrier.id == ids[2]);
     expect_eq(store_barriers_open(store), 3);
     points_finish(store);
@@ -349,7 +349,7 @@ Test(store_barriers, a_completed_barrier_is_dropped_after_its_retention)
     points_activate_on(store, 2, "web");
     uint64_t id = points_revoke(store, 1), plain = points_revoke(store, 2);
     fixture_must(store, points_end(1, POINT_END_LEASE_EXPIRED), T0 + 500);
-    /* An instance that has ended must not return while it is remembered. */
+    /* A deregistered point instance cannot register again while the store still has a record of it. */
     expect_eq(fixture_apply(store, fixture_register("edge-1", 1, SCOPE), T0 + 500).error.code,
               LAPSE_FAILED_PRECONDITION);
     fixture_must(store, fixture_advance(10), T0 + 1001);
@@ -439,7 +439,7 @@ Test(store_barriers, G8_bounded_a_revocation_beyond_the_open_barriers_takes_effe
 /* One slot is reserved for the point that a restore registers. */
 #define POINTS_MAX (LIMIT_POINTS - 1)
 
-/* With the greatest number of points, 32 open barriers wait for as many receipts as are allowed. */
+/* With the maximum number of points, 32 open barriers reach the limit on pending receipts. */
 Test(store_barriers, a_revocation_beyond_the_receipts_takes_effect_untracked, .timeout = 300)
 {
     struct store *store = points_store(POINTS_MAX);

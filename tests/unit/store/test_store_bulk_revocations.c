@@ -1,5 +1,5 @@
-/* Tests BulkRevoke: which grants it selects, that they count as ended immediately, and that slices, order and restores
- * are consistent. */
+/* Tests BulkRevoke: which grants it selects, that they count as ended immediately, and that the result does not depend
+ * on batches, order or restores. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,13 +9,13 @@
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
-#define MANY 5000u /* More than one command can revoke. */
+#define MANY 5000u /* More grants than one command can revoke. */
 
 /* What a store has reported, in a form in which two stores can be compared. */
 struct telling {
     uint64_t hash, n_events, n_revoked, n_cancelled;
-    uint64_t began, ended; /* Revisions of the latest bulk revocation. */
-    uint64_t grants;       /* From BULK_REVOCATION_COMPLETED. */
+    uint64_t began, ended; /* Revisions at which the latest bulk revocation started and completed. */
+    uint64_t grants;       /* The number of grants in the BULK_REVOCATION_COMPLETED event. */
 };
 
 static void on_event(void *arg, const struct store_event *event)
@@ -254,7 +254,7 @@ Test(store_bulk_revocations, a_selected_grant_is_not_activated_while_it_waits_fo
     later.request.terms.not_before_ms = T0 + 10;
     fixture_must(store, later, T0);
     approve_grant(store, MANY + 1);
-    /* Not selected itself, but below a selected grant. */
+    /* The filter does not select this child grant, but it selects the parent. */
     roles.set_roles.member = slice_str("user:dev1");
     fixture_must(store, roles, T0);
     child.principal = roles.set_roles.member;
@@ -403,7 +403,8 @@ Test(store_bulk_revocations, offboardings_go_through_when_others_have_reached_th
     struct store_outcome outcome = fixture_apply(store, offboard_command("user:dev1"), T0);
     expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_not_null(strstr(outcome.error.message, "lock the subject meanwhile"), "%s", outcome.error.message);
-    fixture_must(store, offboard_command("user:dev2"), T0); /* A person with few grants needs no queue slot. */
+    /* Offboarding a person with few grants needs no slot in the queue of bulk revocations. */
+    fixture_must(store, offboard_command("user:dev2"), T0);
     struct store *copy = copy_of(store);
     advance_to_end(copy, &telling);
     fixture_must(copy, offboard_command("user:dev1"), T0);
@@ -411,8 +412,8 @@ Test(store_bulk_revocations, offboardings_go_through_when_others_have_reached_th
     store_free(store);
 }
 
-/* Restores the store before each slice, for every kind of filter: events, digests and snapshots must equal those of the
- * other store. */
+/* Runs the bulk revocation in two stores, and restores one of them from its snapshot before each batch. Both stores
+ * must have the same events, digests and snapshots. */
 static void restored_goes_on_equally(struct command bulk_revocation, uint32_t n)
 {
     struct store *store = fixture_store(NULL);
@@ -423,8 +424,8 @@ static void restored_goes_on_equally(struct command bulk_revocation, uint32_t n)
     fixture_open(store, "P");
     fixture_must(store, root, T0);
     approve_grant(store, 1);
-    /* The order of their ids differs from that of their requests, and so does the order of slots in a restored
-     * store. */
+    /* The order of the grants' IDs differs from the order of their requests, and so does the order of their slots in a
+     * restored store. */
     for (uint64_t i = 0; i < n; i++) {
         struct command command = fixture_request(2 + (i * 7919) % n);
         command.request.terms.subject = slice_str("user:dev1");
@@ -443,7 +444,7 @@ static void restored_goes_on_equally(struct command bulk_revocation, uint32_t n)
     store_free(store);
     store = by_id;
     int64_t now = T0;
-    uint32_t every = getenv("LAPSE_FEW") == NULL ? 1 : 50; /* slices between two restores */
+    uint32_t every = getenv("LAPSE_FEW") == NULL ? 1 : 50; /* batches between two restores */
     (void)apply_and_record(store, bulk_revocation, now, &a);
     (void)apply_and_record(copy, bulk_revocation, now, &b);
     expect_eq(a.ended, 0);

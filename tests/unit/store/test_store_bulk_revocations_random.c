@@ -8,11 +8,12 @@
 #include "tests/unit/unit.h"
 
 #define GRANTS 40000u /* Numbered from 1. */
-#define BURST 6000u   /* Size of an occasional burst for one subject, which is more than one command can revoke. */
+/* Number of grants in an occasional burst for one subject. It is more than one command can revoke. */
+#define BURST 6000u
 #define BULK_REVOCATIONS 64u
 
 struct naive_bulk_revocation {
-    uint64_t id; /* 0 once it has completed. */
+    uint64_t id; /* 0 once the bulk revocation has completed. */
     bool takes[GRANTS + 1];
 };
 
@@ -22,7 +23,7 @@ struct world {
     int64_t now_ms;
     uint32_t n; /* grants requested so far */
     struct naive_bulk_revocation *bulk_revocations;
-    uint32_t n_bulk_revocations, n_multiple; /* n_multiple counts those that needed several commands. */
+    uint32_t n_bulk_revocations, n_multiple; /* n_multiple counts the bulk revocations that needed several commands. */
     uint64_t hash, twin_hash;
     uint64_t seed;
 };

@@ -261,7 +261,7 @@ Test(store_exposures, E5_an_omission_resolves_only_the_reporter_s_exposure)
     submit_report(store, 2, 2, NULL);
     submit_report(store, 3, 2, NULL);
     must_apply(store, scan_command(3, store_revision(store)));
-    submit_report(store, 1, 3, NULL); /* It is fenced. */
+    submit_report(store, 1, 3, NULL); /* Instance 1 has been fenced by now. */
     expect_eq(only_exposure(store).kind, EXPOSURE_SESSION);
     points_finish(store);
 }
@@ -1035,7 +1035,8 @@ Test(store_exposures, G5_the_last_use_of_the_ancestor_of_a_task_s_root_waits_for
     expect_helper_covered(store);
 }
 
-/* user:p1 has started a task for the agent, and then loses the role requester. So does user:p2. */
+/* Returns a store in which user:p1 has started a task for the agent. Both user:p1 and user:p2 then lose the requester
+ * role. */
 static struct store *store_with_movers(uint32_t movers_max, bool has_ancestor)
 {
     struct store *store = store_for_tasks();
@@ -1086,7 +1087,9 @@ Test(store_exposures, G5_a_revocation_waits_for_the_helpers_of_a_task_whose_root
         struct command child = task_pass_on(10 + i, 5, HELPER2, HELPER2);
         child.request.terms.resource = S("mcp/other");
         must_apply(store, child);
-        if (i == LIMIT_CASCADE - 1) /* The root is in the middle, so the order of the cascade does not matter. */
+        /* The task's root grant is created halfway through the child grants, so the order in which they are revoked
+         * does not matter. */
+        if (i == LIMIT_CASCADE - 1)
             start_stuck_task(store, task_pass_on(2, 5, HELPER2, AGENT));
     }
     must_apply(store, revoke_command(5));
@@ -1112,7 +1115,7 @@ Test(store_exposures, revoking_the_ancestor_of_a_task_s_root_covers_an_absent_po
         must_apply(store, points_end(1, POINT_END_LEFT));
         must_apply(store, points_end(2, POINT_END_LEASE_EXPIRED));
         struct command command = revoke_command(5);
-        if (is_bulk) /* The filter selects the ancestor, but not the root. */
+        if (is_bulk) /* The filter selects the ancestor of the task's root grant, but not the root grant. */
             command = revocation_by((struct store_filter){.ticket = S("T-5")});
         expect_eq(apply_and_confirm(store, command), OUTCOME_NOT_ENDED, "case %d", is_bulk);
         points_finish(store);

@@ -1,5 +1,5 @@
-/* Tests feature levels in the store, using the next release's levels (tests/next/next_levels.c). A level is raised
- * once, and older members cannot apply it. */
+/* Tests feature levels in the store, using the next release's levels (tests/next/next_levels.c). The cluster is raised
+ * to a level only once, and members of an older release cannot apply that command. */
 
 #include "base/check.h"
 #include "proto/command/levels.h"

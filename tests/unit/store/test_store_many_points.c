@@ -192,7 +192,8 @@ Test(many_points, G9_evidence_has_each_receipt_once_in_small_steps_also_after_a_
     expect_eq(told.receipts, LIMIT_RECEIPTS_PER_COMMAND);
     struct evidence told_by_copy = told;
     struct store *copy = restore_copy(store);
-    for (uint32_t first = 200; first < POINTS; first += 100) { /* the first hundred are repeated */
+    /* The first batch repeats 100 receipts that are already recorded. */
+    for (uint32_t first = 200; first < POINTS; first += 100) {
         expect_not(points_barrier(store, id).done);
         confirm_barrier(store, id, first, 100, &told);
         confirm_barrier(copy, id, first, 100, &told_by_copy);

@@ -1,5 +1,5 @@
-/* Compares the store with the naive model in long random runs. The world is small, so that everything happens. Prints
- * the seed and the step that replay a difference. */
+/* Compares the store with the naive model in long random runs. There are few users and resources, so that rare cases
+ * occur. Prints the seed and the step that replay a difference. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -64,7 +64,7 @@ static const struct model_grant *random_grant(struct world *world)
     return NULL;
 }
 
-/* Usually sets no binding, so that many children are valid under their parents. */
+/* Usually sets no binding, so that many delegated grants are compatible with their parents' bindings. */
 static void random_binding(struct world *world, struct grant_binding *binding)
 {
     static const char *const names[] = {"spiffe://x/a", "spiffe://x/b"};
@@ -375,8 +375,9 @@ static void run_seed(uint64_t seed, uint32_t steps)
             if (draw_chance(&world, 20))
                 fixture_set_comment(&command, "other");
         }
-        /* A change of the requester role makes the store check the live grants. The model doesn't describe that work
-         * (test_store_movers_random.c does), so it runs by itself here, and must not revoke anything. */
+        /* A change of the requester role makes the store check the live grants. The model does not describe that check
+         * (test_store_movers_random.c does), so the store completes it separately here, and must not revoke
+         * anything. */
         if (command.type == COMMAND_SET_ROLES) {
             catch_up(&world, twin, seed, i);
             command.set_roles.roles |=

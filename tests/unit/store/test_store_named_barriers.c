@@ -1,5 +1,5 @@
-/* Tests G9: an event that ends access names the points that must confirm it, so that a timeline is complete without
- * earlier records. */
+/* Tests guarantee G9: an event that ends access includes its barrier and the number of points that must confirm, so
+ * that a timeline is complete without earlier records. */
 
 #include "base/check.h"
 #include "proto/grant/lock.h"
@@ -39,7 +39,7 @@ Test(store_named_barriers, a_revocation_reports_its_number_of_points_including_z
     points_finish(store);
 }
 
-/* The child's subject may read only the child's records. */
+/* The subject of a delegated grant may read only that grant's audit records, so they must name the barrier too. */
 Test(store_named_barriers, all_descendants_name_the_same_barrier)
 {
     struct store *store = fixture_store(NULL);

@@ -1,5 +1,6 @@
-/* Tests catalogs and offers: which principals may publish a catalog, what each caller can see, and when a resource is
- * known not to exist. */
+/* Tests catalogs (the resources and actions that a point publishes) and offers (the entries that a caller may use or
+ * request). Covers which principals may publish a catalog, what each caller can see, and when a resource is known not
+ * to exist. */
 #include <stdio.h>
 #include <time.h>
 
@@ -120,7 +121,7 @@ Test(store_offers, a_point_reports_only_for_its_own_id_and_scope)
 Test(store_offers, a_catalog_outlives_restarts_and_snapshots_but_not_its_role_or_its_id)
 {
     struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
-    /* The restart coincides with the check of the point's ID. */
+    /* The point restarts just when the store checks whether its ID is still in use. */
     fixture_must(store, points_end(1, POINT_END_LEFT), T0 + LIMIT_POINT_OWNED_MS - 1);
     catch_up_to(store, T0 + LIMIT_POINT_OWNED_MS + 1);
     struct store *restored = restored_from(store);
@@ -145,7 +146,8 @@ Test(store_offers, a_caller_sees_only_resources_that_they_hold_or_may_request)
     rule.requesters.items[0] = slice_str("user:req1");
     struct slice read = slice_str("read");
     rule.actions = (struct policy_patterns){&read, 1};
-    rule.login_within_ms = 60000; /* The user can satisfy this, so it hides no offer. */
+    /* The user can satisfy this requirement by logging in again, so it hides no resource from the list. */
+    rule.login_within_ms = 60000;
     governed_step(&rule, 1, "");
     struct store *store = store_with_proxy(&rule, 1, "db/*");
     start_point(store, PROXY, "secret", 2, "db/secret/merger");

@@ -210,7 +210,7 @@ Test(store_points, a_scoped_enforcer_uses_only_grants_that_it_guards)
 
 /* --- sessions ----------------------------------------------------------------------------------------------------- */
 
-/* A point that was disconnected reports the end later. */
+/* A point that was disconnected reports the end of a session later. */
 Test(store_points, the_reported_session_end_time_is_accepted_within_bounds)
 {
     struct store *store = fixture_store(NULL);
@@ -393,7 +393,7 @@ Test(store_points, sessions_are_dropped_with_their_point_without_an_event)
     for (uint64_t i = 1; i <= 300; i++)
         fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, i, 1 + i % 2, 1), T0);
     fixture_must(store, points_session(COMMAND_REPORT_SESSION_END, 150, 1, 0), T0);
-    /* Its barrier remembers the point. */
+    /* Revoke a grant, so that a barrier retains a record of the point. */
     points_activate(store, 2);
     uint64_t id = points_revoke(store, 2);
     points_told(store, points_end(1, POINT_END_LEASE_EXPIRED), T0, &log);
@@ -479,8 +479,8 @@ static struct store *store_of_everything(void)
     fixture_must(store, fixture_register("edge-1", 2, SCOPE), T0);
     fixture_must(store, fixture_register("edge-2", 3, "db/prod/orders web/*"), T0);
     fixture_must(store, fixture_register("edge-3", 4, SCOPE), T0);
-    /* Register two points whose revisions differ in one bit, one of them in no barrier. A bit flip can then turn one's
-     * receipt into the other's. */
+    /* Register two points whose revisions differ in one bit, and one of which is in no barrier. A bit flip can then
+     * attribute one point's receipt to the other point. */
     while (store_revision(store) % 2 == 0)
         fixture_must(store, points_bind("user:x", ROLE_AUDITOR, ""), T0);
     fixture_must(store, fixture_register("edge-4", 5, SCOPE), T0);

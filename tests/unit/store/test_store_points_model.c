@@ -34,7 +34,8 @@ struct m_point {
     bool registered, fenced;
     uint32_t id, principal, scope, lease_ms;
     uint64_t revision;
-    uint64_t first_unconfirmed, last_unconfirmed; /* barrier IDs; 0: it has no exposure */
+    /* IDs of the first and last barrier that the point has not confirmed; 0 if the point has no exposure. */
+    uint64_t first_unconfirmed, last_unconfirmed;
 };
 
 struct m_barrier {
@@ -45,7 +46,7 @@ struct m_barrier {
     uint64_t done_place; /* Order of completion, or 0 while open. */
     int64_t done_ms;
     bool gone;
-    bool has_failed; /* At completion. */
+    bool has_failed; /* Whether the barrier had failed when it completed. */
 };
 
 struct m_session {
@@ -236,7 +237,7 @@ static void m_revoke(struct world *world, uint32_t grant)
     barrier->done_ms = world->now_ms;
 }
 
-/* Each command evicts a few barriers without points and a few of the others, in order of completion. */
+/* Each command evicts a few barriers without points and a few barriers with points, in order of completion. */
 static void m_evict(struct world *world, bool empty)
 {
     for (int n = 0; n < EVICTED_PER_COMMAND; n++) {

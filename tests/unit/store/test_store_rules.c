@@ -83,7 +83,7 @@ Test(store_rules, each_command_refuses_everybody_else)
     static const struct {
         enum command_type command;
         enum grant_state state;
-        const char *may; /* separated by spaces */
+        const char *may; /* the authorized callers, separated by spaces */
     } cases[] = {
         {COMMAND_APPROVE, GRANT_PENDING, "user:app1 user:app2"},
         {COMMAND_DENY, GRANT_PENDING, "user:app1 user:app2"},
@@ -170,7 +170,8 @@ Test(store_rules, the_cluster_commands_take_no_principal)
     store_free(store);
 }
 
-/* If nothing is left to decide, the error reports the grant's state to every caller with the required role. */
+/* If the request has already been decided, every caller with the required role gets an error about the grant's
+ * state. */
 Test(store_rules, a_state_error_precedes_a_conflict_of_interest_error)
 {
     static const enum command_type commands[] = {COMMAND_APPROVE, COMMAND_DENY};
@@ -180,7 +181,8 @@ Test(store_rules, a_state_error_precedes_a_conflict_of_interest_error)
     bind.set_roles.member = slice_str("user:req1");
     fixture_must(store, bind, T0);
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
-        static const char *const told[] = {"user:app1" /* approved it */, "user:app2", "user:req1" /* requested it */};
+        static const char *const told[] = {"user:app1" /* approved the grant */, "user:app2",
+                                           "user:req1" /* requested the grant */};
         static const char *const not_told[] = {"user:ep", "user:ops", "user:dev1"};
         for (size_t k = 0; k < ARRAY_LEN(told); k++) {
             struct store_outcome outcome = fixture_apply(store, fixture_about(commands[i], 1, told[k]), T0);
@@ -256,7 +258,7 @@ Test(store_rules, a_child_inherits_each_binding_it_leaves_empty)
     expect(slice_equal(grant.binding.certificate_sha256, parent.binding.certificate_sha256));
     expect_eq(grant.binding.n_networks, 2);
     expect(slice_equal(grant.binding.networks[1], slice_str("2001:db8::/32")));
-    /* A child may bind what its parent leaves open. */
+    /* A delegated grant may add a binding that its parent does not have. */
     struct command bound = child_request(2, 4);
     bound.request.terms.binding.networks[0] = slice_str("192.168.0.0/16");
     bound.request.terms.binding.n_networks = 1;

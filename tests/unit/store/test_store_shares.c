@@ -79,7 +79,7 @@ Test(shares, one_namespace_uses_only_its_own_login_quota)
         .principal = slice_str("user:ops"),
         .log_out = {.subject = slice_str("spiffe://example.org/k8s/shop/sa7"), .reason = slice_str("made up")}};
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/shop/web", 1000002), LAPSE_RESOURCE_EXHAUSTED);
-    for (int i = 0; i < 6; i++) { /* Two logins elsewhere have reduced the share. */
+    for (int i = 0; i < 6; i++) { /* Two logins in other namespaces have reduced this namespace's quota. */
         char subject[80];
         struct command another = end;
         (void)snprintf(subject, sizeof subject, "spiffe://example.org/k8s/shop/sa%d", i);

@@ -20,7 +20,7 @@
 
 #define MISSED_MAX 400u
 #define KINDS (COMMAND_LAST + 1)
-#define BURST 2300u /* More than one command can revoke. */
+#define BURST 2300u /* More grants than one command can revoke. */
 
 struct missed {
     struct buf bytes;
@@ -39,7 +39,7 @@ struct world {
     uint32_t n_restored;
 };
 
-/* Small enough that one requester exceeds its limit, and that ended grants are removed early. */
+/* The limits are small enough that one requester exceeds its quota, and that ended grants are removed early. */
 static const struct store_options options = {.ended_grants_max = 1000,
                                              .ended_retention_ms = 300,
                                              .requester_bytes_max = 16 * 1024,
@@ -107,8 +107,8 @@ static void compare_foreseen(const struct world *world, const struct command *co
     unsigned long long seed = world->seed;
     if (!is_a_callers(command->type))
         return;
-    /* Some commands change state without an event. An empty use batch advances the point's completeness mark, a catalog
-     * has no event, and an exposure report may change only its version. */
+    /* Some commands change state without an event. An empty use batch advances the time up to which the point's use
+     * records are complete. A catalog has no event, and an exposure report may change only its version. */
     bool is_silent = (command->type == COMMAND_RECORD_USE || command->type == COMMAND_SET_CATALOG ||
                       command->type == COMMAND_REPORT_EXPOSURES) &&
                      outcome->error.code == LAPSE_OK && !outcome->repeated;
@@ -240,7 +240,8 @@ static void request_burst(struct world *world)
     }
 }
 
-/* Removes a role from more users than the limit allows, which opens a hold for the random commands to resolve. */
+/* Removes a role from more users than the limit allows. The revocations then wait for confirmation (a hold), which the
+ * random commands give or refuse. */
 static void move_many(struct world *world)
 {
     struct command roles = {.type = COMMAND_SET_ROLES,

@@ -46,7 +46,7 @@ struct audit_world {
     void (*puppet)(struct audit_node *asker, uint64_t asked_id, const struct audit_frame_range *asked);
     uint64_t reserve_bytes;
     int64_t gather_us;
-    uint64_t segment_records; /* Small, so that most tests span several segments. */
+    uint64_t segment_records; /* Records per segment. The value is small, so that most tests span several segments. */
     int64_t keep_ms;
     uint64_t keep_bytes;
 };
@@ -73,15 +73,15 @@ struct audit_status audit_now(const struct audit_node *node);
 void audit_nap(void);
 /* Submits the job and waits for its result. */
 void audit_node_ask(struct audit_node *node, struct audit_job *job);
-/* The functions below open the segment that contains `revision`, or the catalog for this value. The node may be up or
- * down. */
+/* Pass this value as `revision` to the functions below to open the catalog of segments. For any other value, they open
+ * the segment that contains that revision. The node may be up or down. */
 #define AUDIT_CATALOG 0u
 /* Returns the first column of the first row, or -1 if there is no row or the file does not exist yet. */
 int64_t audit_number(const struct audit_node *node, uint64_t revision, const char *sql);
 void audit_execute(const struct audit_node *node, uint64_t revision, const char *sql);
 /* Returns the number of records in all segments. */
 int64_t audit_count(const struct audit_node *node);
-/* Writes the SHA-256 of all records and links to `out` as a string. */
+/* Writes the SHA-256 of all records and their chain hashes to `out` as a string. */
 void audit_digest(const struct audit_node *node, char out[65]);
 
 static inline bool has_all(const struct audit_node *node, uint64_t revision)

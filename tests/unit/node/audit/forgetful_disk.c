@@ -200,7 +200,9 @@ static size_t find_changes(const uint8_t *notes, size_t len, size_t *starts)
     for (size_t at = 0; at + sizeof change <= len; at += sizeof change + change.len) {
         memcpy(&change, notes + at, sizeof change);
         if (at + sizeof change + change.len > len)
-            break; /* The process was killed while logging this record, before the write. */
+            /* The process was killed while it wrote this undo record, so the write that the record describes never
+             * happened. */
+            break;
         starts[n++] = at;
     }
     return n;
@@ -249,7 +251,7 @@ void forgetful_disk_forget(const char *dir, unsigned kept)
         if (len > strlen(NOTES) && strcmp(entry->d_name + len - strlen(NOTES), NOTES) == 0)
             undo_file(path, kept);
         else if (len > 4 && strcmp(entry->d_name + len - 4, "-shm") == 0)
-            (void)unlink(path); /* Shared memory does not survive. */
+            (void)unlink(path); /* SQLite's shared memory file does not survive a power failure. */
     }
     if (open_dir != NULL)
         (void)closedir(open_dir);

@@ -47,7 +47,7 @@ Test(audit, records_are_written_and_survive_a_restart)
     AUDIT_EVENTUALLY(has_all(node, 5000));
     audit_node_stop(node);
     expect_eq(audit_count(node), 5000);
-    /* The store starts from its snapshot, and the log replays the rest. */
+    /* The store starts from its snapshot, and the Raft log replays the later events. */
     audit_node_start(world, 0, 3000);
     audit_node_tell(node, 5000);
     AUDIT_EVENTUALLY(has_all(node, 5000) && audit_head_revision(node->audit) > 0);
@@ -77,7 +77,8 @@ Test(audit, the_log_may_be_dropped_once_everything_is_on_the_disk)
 #define AN_HOUR_US (3600ll * 1000 * 1000)
 #define NAP_US 50000
 
-/* Returns a world with one record written. Further records are batched for an hour unless a flush is triggered. */
+/* Returns a test cluster that has written one record. Further records stay buffered for an hour unless a flush is
+ * triggered. */
 static struct audit_world *gathering_world(void)
 {
     struct audit_world *world = world_with(5000);
@@ -182,7 +183,7 @@ Test(audit, a_new_node_gets_everything_from_the_others)
         audit_node_tell(&world->nodes[i], 6000);
         AUDIT_EVENTUALLY(has_all(&world->nodes[i], 6000));
     }
-    audit_node_start(world, 2, 5500); /* As after a snapshot from the leader. */
+    audit_node_start(world, 2, 5500); /* The node starts at a later revision, as after a snapshot from the leader. */
     audit_connect(world);
     audit_node_tell(&world->nodes[2], 6000);
     AUDIT_EVENTUALLY(has_all(&world->nodes[2], 6000));
@@ -267,7 +268,7 @@ Test(audit, a_full_queue_causes_a_gap_and_never_blocks)
 {
     struct audit_world *world = audit_world_new();
     struct audit_node *node = &world->nodes[0];
-    /* The thread receives nothing before a flush, so the queue fills up regardless of disk speed. */
+    /* The audit thread receives no records before a flush, so the queue fills up regardless of disk speed. */
     const uint32_t n = LIMIT_AUDIT_QUEUE_BYTES / 1000 + 10;
     char reason[1000];
     memset(reason, 'r', sizeof reason);
@@ -278,7 +279,8 @@ Test(audit, a_full_queue_causes_a_gap_and_never_blocks)
         chain_add(&world->chain, &words);
     audit_node_start(world, 0, 0);
     audit_node_start(world, 1, 0);
-    for (uint32_t told = 0; told < n;) { /* Feed the other node slowly. */
+    /* Deliver the events to the other node slowly, so that its queue does not overflow. */
+    for (uint32_t told = 0; told < n;) {
         told = n - told > 10000 ? told + 10000 : n;
         audit_node_tell(&world->nodes[1], told);
         AUDIT_EVENTUALLY(has_all(&world->nodes[1], told));
@@ -361,8 +363,8 @@ Test(audit, a_file_that_is_not_a_database_is_quarantined)
     audit_world_free(world);
 }
 
-/* Creates a database that is self-consistent but contradicts the log. `start` is the revision of the store's
- * snapshot. */
+/* Creates an audit database that is self-consistent but contradicts the Raft log. `start` is the revision of the
+ * store's snapshot. */
 static void expect_other_history_put_aside(uint64_t start)
 {
     struct audit_world *world = world_with(300), *fork = audit_world_new();
@@ -404,7 +406,7 @@ static int64_t n_closed(const struct audit_node *node)
     return audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE is_closed");
 }
 
-/* Returns a world in which each node has three full segments of 1,000 records. */
+/* Returns a test cluster in which each node has three full segments of 1,000 records. */
 static struct audit_world *world_with_closed(uint32_t nodes)
 {
     struct audit_world *world = world_with(3500);
@@ -505,7 +507,7 @@ Test(audit, a_rehashed_closed_segment_does_not_verify)
 Test(audit, records_past_retention_are_removed_and_not_fetched_again)
 {
     struct audit_world *world = world_with(3500);
-    world->keep_ms = 1499 * 1000; /* There is one record per second. */
+    world->keep_ms = 1499 * 1000; /* The fixture's records are one second apart. */
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
         audit_set_time(world->nodes[i].audit, AUDIT_TIME_MS + 3500 * 1000);
@@ -528,7 +530,7 @@ Test(audit, records_past_retention_are_removed_and_not_fetched_again)
     expect_eq(job.error.code, LAPSE_OK, "an export begins with the hash before it: %s", job.error.message);
     expect(job.response.len > 0 && job.cursor == 2001);
     audit_job_clear(&job);
-    audit_node_start(world, 2, 3500); /* Starts empty and fetches what the others retain. */
+    audit_node_start(world, 2, 3500); /* This node starts empty and fetches the records that the other nodes retain. */
     audit_connect(world);
     AUDIT_EVENTUALLY(has_all(&world->nodes[2], 3500));
     for (uint32_t i = 0; i < 3; i++)
@@ -569,20 +571,23 @@ Test(audit, a_full_disk_uses_the_reserve_and_recovers_when_space_is_freed)
         audit_world_free(world);
         unit_skip("no mount namespaces here");
     }
-    /* SQLite's log grows more with smaller batches. The reserve is large enough for one record at a time. */
+    /* SQLite's write-ahead log grows more with smaller batches. The reserved disk space suffices even if records are
+     * written one at a time. */
     world->reserve_bytes = 4 * 1024 * 1024;
     audit_node_start(world, 0, 0);
     audit_node_tell(node, 100);
     AUDIT_EVENTUALLY(has_all(node, 100));
-    /* The reserve is created after the first records. */
+    /* The node reserves the disk space after it has written the first records. */
     AUDIT_EVENTUALLY(has_reserve(node->dir, world->reserve_bytes));
     expect_not(audit_now(node).full);
     fill_disk(node->dir);
-    if (audit_now(node).full) { /* The reserve was released meanwhile, and that space was filled too. */
+    /* The node has released its reserved space while fill_disk ran, and fill_disk took that space too. */
+    if (audit_now(node).full) {
         (void)snprintf(filler, sizeof filler, "truncate -s -4M %s/filler", node->dir);
         expect_eq(system(filler), 0);
     }
-    /* SQLite's files may contain free space, so more records may be needed before the reserve is used. */
+    /* SQLite's files may contain free space, so more records may be needed before the node uses its reserved disk
+     * space. */
     for (uint64_t told = 300; !audit_now(node).full; told += 200) {
         audit_node_tell(node, told);
         AUDIT_EVENTUALLY(has_all(node, told));

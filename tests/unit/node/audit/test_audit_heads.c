@@ -103,7 +103,7 @@ Test(audit, nodes_learn_each_others_keys_and_accept_each_others_heads)
         AUDIT_EVENTUALLY(audit_head_revision(world->nodes[i].audit) > 0);
     }
     struct audit_claim claim = claim_of(&world->nodes[0]);
-    chain_grow(&world->chain, 300); /* Adds a registration after the head. */
+    chain_grow(&world->chain, 300); /* Adds a point's registration after the signed head. */
     for (uint32_t i = 0; i < 2; i++)
         audit_node_tell(&world->nodes[i], 300);
     expect_eq(check_head(&world->nodes[1], &claim, 300), AUDIT_UNKNOWN, "its key is not known yet");
@@ -142,7 +142,7 @@ Test(audit, an_invalid_key_fails_the_start_with_the_cause)
 {
     must_refuse_key("echo no key > $D/audit.key; chmod 600 $D/audit.key", "away so that a new key is generated");
     must_refuse_key("mkdir $D/audit.key", "is not a regular file");
-    /* No passphrase can be entered at startup. */
+    /* An encrypted key is rejected, because no passphrase can be entered at startup. */
     must_refuse_key("openssl genpkey -algorithm ed25519 -aes256 -pass pass:x -out $D/audit.key; chmod 600 $D/audit.key",
                     "away so that a new key is generated");
 }
@@ -259,7 +259,8 @@ Test(audit, a_rolled_back_file_is_filled_again)
     audit_world_free(world);
 }
 
-/* A directory occupies the file's path. Events continue to be accepted, and are written once it is removed. */
+/* A directory occupies the database file's path. The node still accepts events, and writes them once the directory is
+ * removed. */
 Test(audit, recovers_after_a_directory_blocked_the_path_of_the_file)
 {
     struct audit_world *world = world_with(100);

@@ -132,7 +132,8 @@ Test(audit_hostile, a_response_from_a_node_that_has_left_is_accepted)
     audit_world_free(world);
 }
 
-/* Even if that peer is the only one, records that only this node has are quarantined, not deleted. */
+/* When a peer reports that old records need not be retained, records that only this node has are quarantined, not
+ * deleted. This applies even if there is no other peer. */
 Test(audit_hostile, records_that_only_this_node_has_are_not_removed_on_reports_from_others)
 {
     struct audit_world *world = world_with(3500);
@@ -168,7 +169,7 @@ Test(audit_hostile, the_retention_limit_of_others_can_be_learned_indirectly)
     AUDIT_EVENTUALLY(oldest(&world->nodes[0]) == 2001);
     audit_node_start(world, 2, 2500);
     AUDIT_EVENTUALLY(audit_now(&world->nodes[2]).newest == 2500);
-    audit_job_init(&job, AUDIT_QUERY); /* From now on, its reader has the catalog open. */
+    audit_job_init(&job, AUDIT_QUERY); /* After this query, the node's reader has the catalog open. */
     job.page = 1;
     audit_node_ask(&world->nodes[2], &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
@@ -185,7 +186,7 @@ Test(audit_hostile, the_retention_limit_of_others_can_be_learned_indirectly)
 
 /* --- gaps --------------------------------------------------------------------------------------------------------- */
 
-/* A gap precedes each record after the first. No further events occur. */
+/* Records are missing before each delivered record except the first. No further events occur afterwards. */
 Test(audit_hostile, untracked_gaps_are_all_closed_without_new_records)
 {
     enum { GAPS = LIMIT_AUDIT_GAPS + 10, EVENTS = 10 * GAPS };
@@ -204,7 +205,7 @@ Test(audit_hostile, untracked_gaps_are_all_closed_without_new_records)
     audit_world_free(world);
 }
 
-/* Each node lacks the record that precedes the other's gap, but has its hash. */
+/* Each node lacks the record just before the other node's missing range, but has that record's hash. */
 Test(audit_hostile, two_nodes_complete_each_other_though_their_gaps_touch)
 {
     struct audit_world *world = world_with(500);
@@ -243,7 +244,7 @@ Test(audit_hostile, adjacent_gaps_merge_and_are_not_corruption)
     audit_world_free(world);
 }
 
-/* The cursor points beyond the gap, which may contain the end of the grant. */
+/* The query's cursor points beyond the missing records, which may include the event that ended the grant. */
 Test(audit_hostile, active_grants_are_not_reported_if_their_end_may_be_in_a_gap)
 {
     struct audit_world *world = world_with(200);
@@ -294,7 +295,7 @@ Test(audit_hostile, records_removed_between_two_pages_are_reported)
     audit_world_free(world);
 }
 
-/* The record that names the grant's owner is in the gap. */
+/* The record that names the grant's owner is among the missing records. */
 Test(audit_hostile, a_caller_limited_to_its_own_records_also_sees_a_gap)
 {
     struct audit_world *world = world_with(200);
@@ -336,7 +337,7 @@ Test(audit_hostile, a_segment_missing_from_the_catalog_is_fetched_again_once)
 
 Test(audit_hostile, expired_records_are_removed_at_start_and_are_not_corruption)
 {
-    enum { SEGMENT = 5000, EVENTS = 3 * SEGMENT + 10 }; /* More than one verification batch. */
+    enum { SEGMENT = 5000, EVENTS = 3 * SEGMENT + 10 }; /* A segment has more records than one verification batch. */
     struct audit_world *world = world_with(EVENTS);
     struct audit_node *node = &world->nodes[0];
     world->segment_records = SEGMENT;
@@ -371,7 +372,8 @@ Test(audit_hostile, only_the_missing_adjacent_segments_are_fetched_again)
     audit_world_free(world);
 }
 
-/* In a single-node cluster, no peer has the records. */
+/* Applies `damage` to the node's files, and expects the node to list its segments again. The cluster has one node, so
+ * no peer can supply the records. */
 static void expect_listed_again(const char *damage)
 {
     struct audit_world *world = world_with(3500);
@@ -445,7 +447,7 @@ Test(audit_hostile, a_corrupt_index_found_by_a_reader_is_repaired)
     expect_found_by_reader("records_subject");
 }
 
-/* A node that has discarded a gap starts in the middle of a segment. */
+/* A node that has stopped fetching a range of expired records has a segment that lacks its beginning. */
 Test(audit_hostile, a_segment_whose_beginning_is_forgotten_is_closed_and_removed_like_others)
 {
     struct audit_world *world = world_with(3500);
@@ -500,7 +502,7 @@ Test(audit_hostile, unrelated_files_do_not_count_toward_retention)
     audit_world_free(world);
 }
 
-/* For example, a backup or a manual inspection. */
+/* The external reader could be a backup program or an operator who inspects the file. */
 Test(audit_hostile, an_external_reader_of_a_full_segment_does_not_block_writes)
 {
     struct audit_world *world = world_with(3000);

@@ -19,7 +19,7 @@
 #define ROUNDS 40u
 
 struct shared {
-    _Atomic(uint64_t) durable; /* The log may be discarded up to this revision. */
+    _Atomic(uint64_t) durable; /* The Raft log may be discarded up to this revision. */
     _Atomic(uint64_t) whole;
     _Atomic(uint64_t) bad; /* Number of failed verifications and gaps, which must be 0. */
 };

@@ -305,7 +305,7 @@ static uint64_t add_bulk_revocation(struct made_chain *chain)
 }
 
 /* Earlier segments contain more bulk revocations than can run concurrently, all of the same person for the same reason.
- * The one that revoked the grant must still be found. */
+ * The query must still find the bulk revocation that revoked the grant. */
 Test(audit_query, evidence_has_the_bulk_revocation_that_was_in_progress_and_not_earlier_ones)
 {
     struct audit_world *world = audit_world_new();

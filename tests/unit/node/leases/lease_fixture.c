@@ -218,7 +218,7 @@ void world_release(struct world *world)
     for (uint32_t i = 0; i < world->n_held; i++) {
         struct command command;
         expect(lapse_is_ok(command_decode(buf_slice(&world->held[i]), &command)));
-        check_proposal(world, &command); /* It must still be correct when it commits. */
+        check_proposal(world, &command); /* A delayed proposal must still be correct when it commits. */
         append_entry(world, &world->held[i]);
     }
     world->n_held = 0;
@@ -302,7 +302,7 @@ static void on_admitted(void *arg, void *owner, uint64_t revision, bool again)
     struct world_point *point = owner;
     (void)revision, (void)again;
     node->admitted++;
-    /* An admitted point receives the current state, including earlier changes. */
+    /* A point that the leader has admitted receives the current state, including earlier changes. */
     tell_points(node->world, node);
     expect(point->stream != NULL);
 }
@@ -448,7 +448,7 @@ static void send_ping(struct world *world, struct world_point *point)
     struct world_node *node = &world->nodes[point->node];
     uint32_t ttl_ms = lease_node_renew(node->node, point->stream, world_clock(node));
     point->ping_due_us = world->now_us + PING_US;
-    /* The point counts the lease on its own clock from the ping, which it has just sent. */
+    /* The point measures its lease on its own clock, starting when it sent the ping, which is now. */
     int64_t until_us = world->now_us + ttl_ms * MS * 1000 / (1000 + point->drift);
     if (ttl_ms > 0 && until_us > point->renewed_until_us)
         point->renewed_until_us = until_us;
@@ -538,7 +538,7 @@ struct world *world_new(uint64_t seed, enum lease_broken broken)
         buf_init(&node->gone, LEASE_FRAME_MAX);
         start_node(world, node);
     }
-    /* Advance far enough past the start of all processes that earlier incarnations have no effect. */
+    /* Advance the time until no lease from before the nodes' start could still be valid. */
     world->now_us += 100000 * MS;
     world_elect(world, 0);
     world_run(world, 200);

@@ -23,26 +23,27 @@ struct world_node {
     struct world *world;
     uint64_t id, life, term;
     int64_t offset_us;
-    int drift; /* In parts per thousand. */
+    int drift; /* Drift of the node's clock, in parts per thousand. */
     struct store *store;
     uint32_t applied; /* Number of log entries applied. */
     struct lease_node *node;
     struct lease_leader *leader;
     bool leads;
-    uint32_t ready_at;   /* Number of entries that must be applied before it is ready. */
+    uint32_t ready_at;   /* Number of log entries that the node must apply before it is ready to act as leader. */
     int64_t evidence_us; /* Last contact with a majority, on the node's clock. */
-    bool cut_off, stuck; /* Partitioned from the network; not applying entries. */
+    bool cut_off, stuck; /* cut_off: partitioned from the network. stuck: does not apply log entries. */
     bool paused;         /* Simulates SIGSTOP: frames sent to the node are queued. */
-    struct buf gone;     /* The node's latest report that began with a closed stream. */
+    struct buf gone;     /* The node's latest report to the leader whose first item is a closed stream. */
     uint32_t admitted, ended, progress;
     enum lease_end why;
-    struct lease_progress last_progress; /* Without its list of points. */
+    /* The latest progress frame that the node received, without its list of points. */
+    struct lease_progress last_progress;
     uint8_t first_level;
     uint32_t frames;
 };
 
 struct world_point {
-    uint64_t number; /* Instance number. */
+    uint64_t number; /* Number from which the point's instance ID is built. */
     uint32_t node;   /* Index of the node that has its stream, or UINT32_MAX. */
     struct lease_stream *stream;
     int drift;
@@ -51,7 +52,7 @@ struct world_point {
     uint64_t received, enforced;
     bool deaf;   /* Sends pings but no acknowledgements. */
     bool busy;   /* Receives events but does not confirm them. */
-    bool silent; /* Does nothing. */
+    bool silent; /* The point sends no messages at all. */
     bool over;   /* The store has deregistered the point. */
 };
 
@@ -103,7 +104,8 @@ void world_release(struct world *world);
 /* Creates and revokes a grant. Returns the barrier's ID. */
 uint64_t world_revoke(struct world *world);
 void world_commit(struct world *world, const struct command *command);
-/* Commits the point's set of unverified sessions: one session of the grant with this number, or none if it is 0. */
+/* Commits the point's report of sessions whose termination is unverified. It has one session under the grant numbered
+ * `grant`, or none if `grant` is 0. */
 void world_report(struct world *world, const struct world_point *point, uint64_t grant);
 struct barrier world_barrier(const struct world *world, uint64_t id);
 /* Returns the milliseconds until the barrier completes on the leader, or -1 if it does not within `ms_max`. */

@@ -9,12 +9,14 @@
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
 
-/* L, Ln + L and X + Ln + L, plus a margin for clock drift and the fixture's step size. */
+/* The point's lease, followed by upper bounds for three waits: L, Ln + L and X + Ln + L. L is the point's lease, Ln is
+ * the node's lease, and X is the maximum age of the leader's last contact with a majority. Each bound includes a margin
+ * for clock drift and the fixture's step size. */
 #define LEASE_MS 3000
 #define LEASE_MS_MAX 3200
 #define NODE_MS_MAX 3800
 #define TERM_MS_MAX 3900
-#define FAR_MS_MAX 4500 /* With far nodes, X + Ln is 600 ms longer. */
+#define FAR_MS_MAX 4500 /* Like TERM_MS_MAX, for distant nodes, where X + Ln is 600 ms longer. */
 
 static struct world *new_quiet_world(enum lease_broken broken)
 {
@@ -171,7 +173,8 @@ Test(lease, a_new_leader_waits_for_leases_of_its_predecessor)
     a_new_leader(LEASE_BROKEN_NOTHING, 0);
 }
 
-/* If a round trip takes longer than X, all evidence is older than X. */
+/* If a round trip takes longer than X (the age limit in docs/design/leases.md), the leader's last contact with a
+ * majority is always older than X. */
 Test(lease, distant_nodes_may_renew_and_a_new_leader_waits_no_longer_for_them)
 {
     a_new_leader(LEASE_BROKEN_NOTHING, 450 * MS);
@@ -190,7 +193,7 @@ Test(lease, a_lease_and_its_evidence_last_as_long_together_at_any_distance)
     }
 }
 
-/* --- Far nodes: older evidence suffices once the setting is committed --------------------------------------------- */
+/* --- Distant nodes: an older contact with a majority suffices once the setting is committed ----------------------- */
 
 /* Returns a world in which a leader's contact with other nodes is always at least `round_trip_us` old. */
 static struct world *new_distant_world(enum lease_broken broken, int64_t round_trip_us)
@@ -264,14 +267,15 @@ Test(lease, a_node_that_is_behind_or_too_far_from_the_leader_knows_that)
     finish_scenario(world);
 }
 
-/* The old leader renews the lease of a point that only it can reach, until its evidence is too old. */
+/* The old leader renews the lease of a point that only it can reach, until its last contact with a majority is too
+ * old. */
 static void a_new_leader_far_away(enum lease_broken broken)
 {
     struct world *world = new_distant_world(broken, 250 * MS);
     world_run(world, LEASE_FAR_AFTER_US / MS);
     expect(store_has_distant_nodes(world_leader(world)->store));
     expect_gt(world_point(world, 0)->renewed_until_us, world->now_us);
-    world_run(world, 1700); /* Makes the point ping shortly before that. */
+    world_run(world, 1700); /* Makes the point ping shortly before the old leader must stop renewing. */
     world->nodes[0].cut_off = true;
     world_elect(world, 2);
     world_run(world, 20);
@@ -367,7 +371,8 @@ Test(lease, a_returning_node_does_not_renew_a_point_that_was_already_decided)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
-    /* Pause the node, because a lost report would restart its session. Frames sent to it are lost. */
+    /* Pause the node, because a lost report would make it restart its exchange with the leader. Frames sent to the node
+     * are lost. */
     point->deaf = true;
     world_run(world, 300);
     world->nodes[1].paused = world->nodes[1].cut_off = true;
@@ -375,8 +380,9 @@ Test(lease, a_returning_node_does_not_renew_a_point_that_was_already_decided)
     uint64_t barrier = world_revoke(world);
     world_run(world, 5000);
     expect_gt(world->n_held, 0);
-    /* The admission predates the decision, which is not in any log yet. The point may have confirmed meanwhile, but
-     * LEASE_EXPIRED will also remove it from barriers that it does not know about. */
+    /* The leader admitted the point's stream before it decided on LEASE_EXPIRED, and that decision is not in any log
+     * yet. The point may have confirmed meanwhile, but LEASE_EXPIRED will also remove the point from barriers that the
+     * point has not received. */
     point->deaf = false;
     world_heal(world, 1);
     world_run(world, 1000);
@@ -415,7 +421,7 @@ Test(lease, a_duplicate_report_counts_once)
     world_connect(world, point, 1);
     world_run(world, 1000);
     expect_gt(point->renewed_until_us, world->now_us);
-    /* Replay the report that the stream is gone, which was true earlier. */
+    /* Replay the node's earlier report that the point's stream is closed, which is no longer true. */
     expect_gt(from->gone.len, 0);
     lease_leader_receive(to->leader, from->id, from->life, from->term, buf_slice(&from->gone), world_clock(to));
     point->silent = true;
@@ -476,7 +482,8 @@ Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_a_barrier)
     point->deaf = true;
     (void)world_revoke(world);
     expect_eq(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
-    point->renewed_until_us = world->now_us + 3100 * MS; /* Accounts for the manual lease renewal above. */
+    /* Record in the oracle the lease that the test has renewed directly above. */
+    point->renewed_until_us = world->now_us + 3100 * MS;
     finish_scenario(world);
 }
 
@@ -612,7 +619,7 @@ Test(lease, a_reported_session_fails_only_the_revocation_of_its_grant)
         barriers[i] = world_revoke(world);
     world_run(world, 2);
     world_report(world, point, world->n_grants - 1);
-    /* The confirmation arrives through another node, which has not seen the report's stream. */
+    /* The confirmation arrives through another node than the one that received the point's exposure report. */
     world_connect(world, point, 0);
     world_run(world, 20);
     confirm_barrier(world, point);
@@ -657,7 +664,8 @@ Test(lease, a_fenced_instance_ends_when_its_lease_has_expired)
     finish_scenario(world);
 }
 
-/* No node reports the instance. With `others`, that many points register and leave before the leader checks. */
+/* Fences a point instance for which no node reports a stream. `others` further points register and leave before the
+ * leader checks that instance. */
 static void fence_absent_instance(uint32_t others)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
@@ -786,7 +794,8 @@ Test(lease, G10_restorable_nothing_is_confirmed_before_the_leases_of_the_old_nod
     world_free(world);
 }
 
-/* The expiry of their leases is not known yet, so no decision is made about them. They still count as pending. */
+/* The leader cannot determine yet when the leases from before the restore expire, so it proposes no receipts for their
+ * points. Those points still count as pending. */
 Test(lease, G10_restorable_received_is_not_reported_before_the_cluster_is_open)
 {
     struct world *world = world_new(32, LEASE_BROKEN_NOTHING);

@@ -91,8 +91,8 @@ Test(lease_frame, a_truncated_frame_is_invalid_unless_it_ends_at_a_list_item)
     uint32_t taken = 0;
     for (size_t len = 0; len < out.len; len++)
         taken += lease_frame_decode(slice_of(out.data, len), &frame);
-    /* A prefix is valid after each of the ping's three fields, after the report's sequence, and after each of the four
-     * items. */
+    /* A truncated frame is still valid if it ends after one of the ping's three fields, after the report's sequence
+     * number, or after one of the four items. */
     expect_eq(taken, 3 + 1 + 4);
     buf_free(&out);
 }

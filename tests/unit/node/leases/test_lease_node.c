@@ -19,12 +19,12 @@ struct desk {
     struct store *store;
     struct lease_node *node;
     struct lease_stream *stream;
-    struct lease_frame head; /* Head of the latest report. */
-    struct lease_item item;  /* First item of that report. */
+    struct lease_frame head; /* Header of the latest report that the node sent to the leader. */
+    struct lease_item item;  /* First item of the node's latest report. */
     uint32_t frames, admitted, ended;
     struct renewal_source source;
     struct renewal_gate gate;
-    _Atomic int64_t edge_us; /* The clock as the edge reads it. */
+    _Atomic int64_t edge_us; /* The current time for the network thread, which renews the points' leases. */
 };
 
 static void on_send(void *arg, uint64_t to, struct slice bytes)
@@ -67,7 +67,8 @@ static int64_t on_clock(void *arg)
 
 static const struct lease_node_io io = {on_send, on_admitted, on_ended, on_progress, on_time};
 
-/* Returns a node with one stream in session 1 of term 3. It has requested the stream's admission at START_US. */
+/* Returns a node in term 3 that has one point's stream and the session ID 1 at the lease leader. The node has requested
+ * the stream's admission from the leader at START_US. */
 static struct desk *desk_new(void)
 {
     struct desk *desk = mem_calloc(1, sizeof *desk);
@@ -118,7 +119,7 @@ static void deliver_response(struct desk *desk, struct answer answer, int64_t no
     buf_free(&out);
 }
 
-/* The leader assigns session 1 and receives the complete report. */
+/* Returns a node to which the lease leader has assigned the session ID 1, and which has sent its complete report. */
 static struct desk *in_session(void)
 {
     struct desk *desk = desk_new();
@@ -178,7 +179,8 @@ Test(lease_node, a_response_to_an_earlier_admission_request_admits_nothing)
 {
     struct desk *desk = in_session();
     struct answer late = valid_response(desk);
-    /* The node has reported the stream as gone, and the leader relies on that. */
+    /* The node has reported the stream as closed, and the leader relies on the node not renewing that point's lease
+     * again. */
     lease_node_close(desk->node, desk->stream, START_US);
     lease_node_flush(desk->node, START_US);
     expect_eq(desk->item.state, LEASE_GONE);
@@ -211,7 +213,8 @@ Test(lease_node, responses_for_other_runs_sessions_and_terms_are_ignored)
     other.term = 2;
     deliver_response(desk, other, START_US);
     expect_eq(renew_lease(desk, START_US), 0);
-    /* In a new session, all admissions are requested again, and responses for the old session are void. */
+    /* When the leader assigns a new session ID, the node requests admission of all its streams again, and ignores
+     * responses with the old ID. */
     struct answer older = valid_response(desk);
     deliver_response(desk, (struct answer){LIFE, 3, 2, 0, 1, false, START_US}, START_US);
     deliver_response(desk, older, START_US);
@@ -261,7 +264,7 @@ Test(lease_node, a_stream_may_close_before_its_callback_comes)
 {
     struct desk *desk = in_session();
     struct lease_stream *newer = lease_node_open(desk->node, fixture_random_id(1), desk, START_US);
-    /* REPLACED is pending for the older stream. */
+    /* The callback that reports the older stream as REPLACED has not run yet. */
     lease_node_close(desk->node, desk->stream, START_US);
     lease_node_flush(desk->node, START_US);
     expect_eq(desk->ended, 0);
@@ -269,7 +272,7 @@ Test(lease_node, a_stream_may_close_before_its_callback_comes)
     desk_free(desk);
 }
 
-/* --- Lease renewals on the edge ----------------------------------------------------------------------------------- */
+/* --- Lease renewals on the network thread ------------------------------------------------------------------------- */
 
 static struct renewal on_edge(struct desk *desk, int64_t now_us)
 {

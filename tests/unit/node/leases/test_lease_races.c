@@ -19,12 +19,14 @@ struct desk {
     struct store *store;
     struct lease_leader *leader;
     int64_t now_us;
-    uint64_t session, sequence; /* The node's view of them. */
-    uint64_t admitted;          /* The last request admitted. */
-    bool leased;                /* The latest response granted the node's lease. */
+    /* The node's session ID at the lease leader, and the last sequence number that the node sent. */
+    uint64_t session, sequence;
+    uint64_t admitted; /* Number of the last admission request that the leader granted. */
+    bool leased;       /* The latest response granted the node's lease. */
     uint32_t answers, progress;
     uint8_t first_level;
-    uint32_t receipts[RECEIPT_LEFT + 1]; /* The end of an instance whose lease expired counts as LEASE_EXPIRED. */
+    /* Proposed receipts by outcome. Deregistering a point whose lease expired counts as LEASE_EXPIRED. */
+    uint32_t receipts[RECEIPT_LEFT + 1];
     uint64_t confirmed_at_end;
 };
 
@@ -120,7 +122,7 @@ static void report_one(struct desk *desk, struct lease_item item)
     deliver_report(desk, &item, 1, 0);
 }
 
-/* Returns a long-established leader and a node in its first session. */
+/* Returns a long-established leader, and a node that has received its first session ID from that leader. */
 static struct desk *desk_new(uint32_t points)
 {
     static const struct lease_leader_io io = {on_send, on_propose, evidence_us, time_ms};
@@ -166,7 +168,8 @@ Test(lease_races, an_admission_request_retried_while_being_granted_revokes_nothi
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
     run_leader(desk, 1);
     expect_eq(desk->admitted, 5);
-    /* The first acknowledgement was sent before the admission arrived, and the second one after it. */
+    /* The point sent the first acknowledgement before the node learned that the leader had admitted its stream, and the
+     * second one afterwards. */
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 1));
     report_one(desk, item_of(1, LEASE_ADMITTED, 0, 2));
     run_leader(desk, 1);
@@ -186,7 +189,8 @@ Test(lease_races, an_admission_request_retried_while_being_granted_revokes_nothi
     desk_free(desk);
 }
 
-/* A node that never marks its report as complete gets no response, and could otherwise fill the leader's memory. */
+/* A node that never marks its report as complete gets no response. If the leader queued each retried request, that node
+ * could fill the leader's memory. */
 Test(lease_races, a_retried_admission_request_waits_once)
 {
     struct desk *desk = desk_new(2);
@@ -231,8 +235,8 @@ Test(lease_races, progress_is_not_reported_before_all_points_were_scanned)
     run_leader(desk, 1);
     uint64_t first = revoke_grant(desk, 1);
     run_leader(desk, 30);
-    /* The first point terminates its sessions slowly and is rechecked for that reason. The others are no longer waited
-     * for. */
+    /* The first point terminates its sessions slowly, so the leader checks it again. The other points have confirmed,
+     * and the leader no longer waits for them. */
     for (uint32_t i = 0; i < POINTS; i++)
         items[i] = item_of(i + 1, LEASE_ADMITTED, 0, first);
     items[0].enforced = first - 1;
@@ -288,7 +292,8 @@ Test(lease_races, a_receipt_is_proposed_once_while_another_point_is_waited_for)
     desk_free(desk);
 }
 
-/* Each deregistration makes the store scan the open barriers. Many in one entry would stall every core loop. */
+/* Each deregistration of a point makes the store scan the open barriers. Many deregistrations in one log entry would
+ * stall the main loop of every node. */
 Test(lease_races, many_expired_points_with_many_barriers_are_ended_in_small_batches)
 {
     enum { POINTS = 40, BARRIERS = 4000 };
@@ -335,7 +340,8 @@ Test(lease_races, a_restarted_node_gets_its_points_admitted_immediately)
     struct world *world = world_new(3, LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     struct lease_node_status status;
-    /* The second incarnation's request has the same number as the first incarnation's last request. */
+    /* After its restart, the node sends an admission request with the same number as its last request before the
+     * restart. */
     world_connect(world, point, 1);
     world_run(world, 300);
     world_restart(world, 1);
@@ -404,8 +410,8 @@ Test(lease_races, G5_a_session_that_is_reported_during_a_bulk_revocation_fails_i
     world_free(world);
 }
 
-/* Beyond the store's limit, confirmations are not tracked. That no point is waited for does not mean that all have
- * received it. */
+/* Beyond its limit on receipts, the store does not track a revocation's confirmations. The barrier then waits for no
+ * point, which does not mean that all points have received the revocation. */
 Test(lease_races, received_is_not_reported_for_an_untracked_bulk_revocation)
 {
     struct world *world = world_new(4, LEASE_BROKEN_NOTHING);
@@ -423,7 +429,8 @@ Test(lease_races, received_is_not_reported_for_an_untracked_bulk_revocation)
     expect_eq(barrier.revision, 0, "the bulk revocation is in progress");
     lease_node_follow(node->node, id);
     world_run(world, 50);
-    node->stuck = true; /* The leader's frame arrives before the node has applied the completion. */
+    /* The leader's frame arrives before the node has applied the entry that completes the barrier. */
+    node->stuck = true;
     for (uint32_t i = 0; i < 8; i++)
         world_commit(world, &advance);
     world_run(world, 100);

@@ -1,4 +1,5 @@
-/* Commands about admin roles for store tests. A command's value stays valid for the next few commands. */
+/* Builds commands about admin roles for store tests. The encoded data in a command stays valid until a few more
+ * commands have been built. */
 #ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_ADMIN_ROLES_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_ADMIN_ROLES_FIXTURE_H
 
@@ -10,8 +11,8 @@
 #define DAY_MS (24LL * HOUR_MS)
 #define ALL_ROLES "lapse/roles/approver lapse/roles/auditor lapse/roles/operator"
 
-/* Returns fixture_store() with the issuer "corp". Any user may request the three roles, or any other resource, with one
- * approver. */
+/* Returns fixture_store() with the issuer "corp". Any user may request the roles in ALL_ROLES, or any other resource,
+ * with one approver. */
 struct store *admin_roles_store(void);
 /* Returns the command with `principal` as its caller. */
 struct command sent_by(const char *principal, struct command command);

@@ -14,8 +14,8 @@ void governed_reviewers(struct policy_rule *rule, const char *reviewers);
 
 /* Returns APPLY_POLICY by user:ops for a policy "test" with these rules. Its bytes are valid until the next call. */
 struct command governed_policy(struct policy_rule *rules, uint32_t n);
-/* Returns fixture_store() with that policy applied. All "user:NAME" principals (a1, a2, a3, b1, b2, dev1 and any other)
- * have the approver role. */
+/* Returns fixture_store() with the policy of governed_policy() applied. All "user:NAME" principals (a1, a2, a3, b1, b2,
+ * dev1 and any other) have the approver role. */
 struct store *governed_store(struct policy_rule *rules, uint32_t n);
 
 #endif

@@ -1,4 +1,5 @@
-/* Issuers and logins for store tests. A command's value stays valid for the next few commands. */
+/* Builds issuers and logins for store tests. The encoded data in a command stays valid until a few more commands have
+ * been built. */
 #ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_LOGINS_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_LOGINS_FIXTURE_H
 

@@ -14,8 +14,8 @@
 
 enum { DBA = 1, ENG = 2, OPS = 4 }; /* Groups, as bit flags. */
 
-/* Returns a store in which one cause may revoke the access of at most `most` users. The first `people` users (fewer
- * than 100) are logged in and belong to `groups`. */
+/* Returns a store in which one change may automatically revoke the access of at most `most` users. The first `people`
+ * users (fewer than 100) are logged in and belong to `groups`. */
 struct store *company(uint32_t most, uint32_t people, uint32_t groups);
 /* Returns the user's name, which is valid until the program exits. */
 const char *company_person(uint32_t person);

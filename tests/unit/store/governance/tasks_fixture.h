@@ -1,4 +1,4 @@
-/* AI agents and their tasks, for store tests. */
+/* Builds AI agents and their tasks for store tests. A task is a group of grants that share one budget. */
 #ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_TASKS_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_TASKS_FIXTURE_H
 

@@ -1,5 +1,5 @@
-/* Tests which members a campaign reviews. A prefix is reviewed only if the campaign covers every name that it can
- * match. */
+/* Tests which members a recertification campaign reviews. A member that is a name prefix is reviewed only if the
+ * campaign covers every name that the prefix can match. */
 
 #include "base/check.h"
 #include "proto/policy/eligibility.h"

@@ -164,7 +164,7 @@ Test(accounts, a_referenced_name_is_not_claimed_automatically)
     }
 }
 
-/* Approvers rely on names, but users choose their own. */
+/* Approvers identify a requester by name, but users can choose their own names at the identity provider. */
 Test(accounts, a_confusable_name_is_not_claimed_automatically)
 {
     static const char *const alike[] = {"user:d\u0435v1", "user:dev1\uFE0F", "user:\uFF44ev1", "user:web-\u03BFps"};

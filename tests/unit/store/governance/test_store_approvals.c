@@ -1,5 +1,5 @@
-/* Tests approvals: steps, quorum, permitted approvers, automatic and manual approval, and delegation. All of this is
- * state, so it must be included in the digest, views, snapshots and indexes. */
+/* Tests approvals: steps, quorum, permitted approvers, automatic and manual approval, and delegation. Approvals are
+ * part of the store's state, so they must be included in the digest, views, snapshots and indexes. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -136,7 +136,7 @@ Test(store_approvals, self_approval_lets_the_requester_but_not_another_subject)
     expect_accepted(approve_grant(store, 1, "user:req1"));
     expect_refusal(approve_grant(store, 1, "user:req1"), LAPSE_PERMISSION_DENIED, "has approved it already");
     expect_accepted(approve_grant(store, 1, "user:a1"));
-    /* A requester who is also the subject may approve too. */
+    /* Under this rule, a requester who is also the subject may approve too. */
     struct command request = fixture_request(2);
     request.request.terms.subject = slice_str("user:req1");
     fixture_must(store, request, store_time_ms(store));
@@ -388,7 +388,7 @@ static uint32_t listed_for(const struct store *store, const char *approver)
     return n;
 }
 
-/* Makes requests 1 to `n`. a1 approves each, a2 the even ones, too, and b1 every fourth. */
+/* Returns a store with the requests 1 to `n`. a1 approves all of them, a2 every second request, and b1 every fourth. */
 static struct store *store_with_many(uint64_t n)
 {
     struct store *store = store_of(two_steps());
@@ -417,7 +417,7 @@ Test(store_approvals, every_approver_can_list_the_grants_that_they_approved)
     fixture_must(store, bulk_revocation, store_time_ms(store));
     for (uint64_t i = 1; i <= 40; i++)
         expect_eq(fixture_state(store, i), i % 2 != 0 ? GRANT_PENDING : i % 4 == 0 ? GRANT_REVOKED : GRANT_CANCELLED);
-    /* Their list entries are removed with them. */
+    /* When ended grants are removed, they also leave their approvers' lists of approved grants. */
     fixture_must(store, fixture_advance(1000), store_time_ms(store) + LIMIT_ENDED_RETENTION_MS);
     expect_eq(listed_for(store, "user:a1"), 20);
     expect_eq(listed_for(store, "user:a2"), 0);
@@ -505,7 +505,8 @@ static struct approval_order order_of(const struct store *store, const char *app
     return order;
 }
 
-/* Bulk revocations traverse these lists, and must end the same grants in the same order on every node. */
+/* Bulk revocations traverse the approvers' lists of grants, and must end the same grants in the same order on every
+ * node. */
 Test(store_approvals, a_restored_store_lists_approvals_in_the_order_in_which_they_came)
 {
     struct store *store = store_of(two_steps());

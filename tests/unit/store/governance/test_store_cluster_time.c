@@ -65,7 +65,8 @@ Test(store_cluster_time, a_clock_slowed_by_mistake_returns_to_normal_speed)
     store_free(store);
 }
 
-/* No node could read the data that would be written at such a time. */
+/* If cluster time could be set close to the maximum, deadlines would overflow, and no node could read the data written
+ * afterwards. */
 Test(store_cluster_time, is_never_set_so_late_that_deadlines_overflow)
 {
     struct store *store = is_unverified();

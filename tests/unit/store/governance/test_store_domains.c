@@ -1,5 +1,5 @@
-/* Tests local domains. A domain can be added only while no name contains it. A command whose names were built with a
- * different list of domains is rejected. */
+/* Tests local domains, which are omitted from user names. A domain can be added only while no stored name contains it.
+ * A command whose names were built with a different list of local domains is rejected. */
 #include <stdio.h>
 
 #include "base/check.h"

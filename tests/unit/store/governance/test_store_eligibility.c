@@ -680,8 +680,8 @@ Test(store_campaigns, many_items_expire_in_slices_and_a_restored_store_continues
     store_free(store);
 }
 
-/* An eligibility that is put, certified or removed between two slices must neither expire nor cause another one to be
- * skipped. */
+/* A campaign is processed in batches. An eligibility that is put, certified or removed between two batches must neither
+ * expire nor cause another eligibility to be skipped. */
 Test(store_campaigns, changes_between_its_slices_skip_nothing)
 {
     struct store *store = fixture_store(NULL);

@@ -230,7 +230,8 @@ Test(store_extensions, the_number_of_active_extensions_is_limited_and_they_end_t
     uint64_t last = LIMIT_EXTENSIONS + 1;
     activate_chain(store, last);
     expect_refused(store, extension_request(last, last + 1), T0, LAPSE_FAILED_PRECONDITION, "are all active");
-    fixture_must(store, extension_request(last, last + 1), SECONDS(60)); /* the first has ended */
+    /* Accepted, because the first grant has expired. */
+    fixture_must(store, extension_request(last, last + 1), SECONDS(60));
     fixture_must(store, fixture_about(COMMAND_REVOKE, 4, "user:ops"), SECONDS(60));
     for (uint64_t i = 2; i <= last; i++)
         expect_eq(fixture_state(store, i), GRANT_REVOKED, "%llu", (unsigned long long)i);
@@ -302,9 +303,9 @@ Test(store_extensions, grant_limits_and_cool_downs_ignore_the_extended_grant)
     fixture_must(store, fixture_request(1), T0);
     expect_refused(store, fixture_request(9), T0, LAPSE_RESOURCE_EXHAUSTED, "at most 1 grant or open request");
     fixture_must(store, extension_request(1, 2), SECONDS(50));
-    fixture_must(store, extension_request(2, 3), SECONDS(55)); /* both of them are active */
+    fixture_must(store, extension_request(2, 3), SECONDS(55)); /* Grants 1 and 2 are both active. */
     fixture_must(store, fixture_advance(9), SECONDS(130));
-    fixture_must(store, extension_request(3, 4), SECONDS(130)); /* both of them have ended */
+    fixture_must(store, extension_request(3, 4), SECONDS(130)); /* Grants 1 and 2 have both expired. */
     expect_refused(store, fixture_request(9), SECONDS(130), LAPSE_RESOURCE_EXHAUSTED,
                    "at most 1 grant or open request");
     expect_refused(store, fixture_request(9), SECONDS(240), LAPSE_RESOURCE_EXHAUSTED, "has just ended");

@@ -235,7 +235,8 @@ Test(store_leavers, a_deactivation_covers_a_dead_point_that_may_have_a_session_u
     fixture_must(store, proxy, T0);
     activate_grant(store, 1, "user:req1", "user:spare");
     fixture_must(store, points_end(7, POINT_END_LEASE_EXPIRED), T0 + 5);
-    for (int again = 0; again < 2; again++) { /* The second time, no grant is left. */
+    /* When the user is disabled the second time, no grant is left to revoke. */
+    for (int again = 0; again < 2; again++) {
         put_scim_user(store, 1, DEV1, false);
         advance_time(store, 1);
         expect_eq(points_barrier(store, leaver_of(store, DEV1).barrier).outcome, OUTCOME_NOT_ENDED);
@@ -327,7 +328,7 @@ Test(store_leavers, accounts_match_by_external_id_and_never_by_name)
                                           slice_str(DEV1), true};
     fixture_must(store, put_command(store, foreign), T0);
     expect(!is_disabled(store, DEV1), "a sender speaks for its own issuer only");
-    put_scim_user(store, 2, DEV1, false); /* The mapping is now correct. */
+    put_scim_user(store, 2, DEV1, false); /* The SCIM user now maps to dev1's account. */
     expect(is_disabled(store, DEV1));
     points_finish(store);
 }
@@ -456,7 +457,7 @@ Test(store_leavers, leavers_past_the_configured_limit_wait_for_confirmation)
 
     uint64_t barrier = fixture_must(store, by_operator(COMMAND_CONFIRM_HOLD, "leavers:hr"), T0).revision;
     fixture_must(store, fixture_advance(100), T0);
-    disable_many(store, 31, 31); /* Added after the operator's confirmation. */
+    disable_many(store, 31, 31); /* This user is disabled after the operator has confirmed the pending deactivations. */
     struct buf halfway = fixture_snapshot(store, 1000);
     store_free(store);
     store = fixture_restore(buf_slice(&halfway), 1000, NULL, &error);
@@ -481,7 +482,7 @@ Test(store_leavers, a_dismissed_hold_stays_dismissed_and_the_limit_uses_a_slidin
     disable_many(store, 2, 3);
     fixture_must(store, by_operator(COMMAND_DISMISS_HOLD, "leavers:hr"), T0);
     advance_time(store, 1000);
-    put_scim_user(store, 3, "user:p3", false); /* authentik resends all users every hour. */
+    put_scim_user(store, 3, "user:p3", false); /* The identity provider authentik resends all users every hour. */
     expect_eq(leaver_of(store, "user:p3").state, 0);
     disable_many(store, 4, 5);
     expect_eq(leaver_of(store, "user:p4").state, LEAVER_DISABLED);

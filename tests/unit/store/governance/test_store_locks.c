@@ -160,7 +160,7 @@ Test(locks, new_access_for_a_locked_subject_is_refused_with_the_lock_and_its_rea
     expect_refused(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), LAPSE_FAILED_PRECONDITION,
                    "user:dev1 is locked");
     expect_refused(store, fixture_about(COMMAND_USE, 1, "user:ep"), LAPSE_FAILED_PRECONDITION, "user:dev1 is locked");
-    /* A session's report creates no access, and may arrive after the lock. */
+    /* Reporting a session creates no access, so the report is accepted even if it arrives after the lock. */
     fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, 7, 1, 1), T0);
     /* Ending grants is still allowed. */
     fixture_must(store, fixture_about(COMMAND_DENY, 2, "user:app1"), T0);
@@ -425,7 +425,7 @@ static uint32_t count_of(const struct points_log *log, enum store_event_type typ
 }
 
 /* Returns a store in which user:req1 is about to leave. The user has an active grant, a grant for another user, a
- * pending request, and two role bindings in addition to the matching prefix. */
+ * pending request, and two role assignments in addition to one by name prefix. */
 static struct store *before_offboarding(void)
 {
     struct store *store = fixture_store(NULL);

@@ -1,4 +1,4 @@
-/* Tests logins: the owner of a key, the owner's groups, and what remains when a login ends. See
+/* Tests logins: which user a login key belongs to, that user's groups, and what remains when a login ends. See
  * docs/design/identity.md#logins. */
 #include <stdio.h>
 
@@ -302,7 +302,8 @@ static struct policy_patterns single_pattern(struct slice *name, const char *tex
     return (struct policy_patterns){name, 1};
 }
 
-/* Eligible members of dba request access for members of web, and one of oncall approves. */
+/* Returns a policy under which eligible members of the group dba request access for members of the group web, and one
+ * member of oncall approves. */
 static struct command put_policy_of_groups(void)
 {
     struct slice names[4];
@@ -467,7 +468,8 @@ static struct grant grant_of(const struct store *store, uint64_t number)
     return grant;
 }
 
-/* Logs a user in for the first time. An operator binds the account first, because access is waiting for that name. */
+/* Logs a user in for the first time. An operator first assigns the account to the name, because the store already has
+ * access prepared for that name. */
 static void first_login(struct store *store, const char *person, uint8_t number, const char *group, int64_t time_ms)
 {
     const struct account account = {.issuer = slice_str("corp"), .id = slice_str(person), .person = slice_str(person)};
@@ -605,7 +607,8 @@ Test(unknown_groups, the_last_known_groups_deny_after_the_logout_too)
     fixture_must(store, log_in("user:dev1", 1, "group:contractors"), T0);
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
     expect_refused(store, fixture_request(1), LAPSE_PERMISSION_DENIED, "rule no denies");
-    /* The same applies with the user's own certificate. An operator who has never logged in has no groups. */
+    /* The deny rule also applies when the user presents their own certificate instead of a login. An operator who has
+     * never logged in has no groups. */
     fixture_must(store, give_roles("user:dev1", ROLE_REQUESTER), T0);
     struct command own = fixture_request(2);
     own.principal = own.request.terms.subject = slice_str("user:dev1");

@@ -1,4 +1,5 @@
-/* Tests movers. A grant is revoked when it loses its basis, unless one cause affects too many users. See
+/* Tests movers. A grant is revoked when its user loses the role, group or eligibility that allowed it. If one change
+ * affects too many users, the revocations wait in a hold for an operator's confirmation. See
  * docs/design/identity.md#movers. */
 #include <stdio.h>
 
@@ -323,7 +324,8 @@ Test(movers, a_confirmation_revokes_the_still_ineligible_grants_under_one_barrie
     confirm.principal = S("user:app1");
     expect_refused(store, confirm, LAPSE_PERMISSION_DENIED, "operator");
     confirm.principal = S("user:ops");
-    fixture_must(store, give_roles("user:p3", ROLE_REQUESTER), now_ms); /* No check has run since this change. */
+    /* The store has not checked the grants since this role change. */
+    fixture_must(store, give_roles("user:p3", ROLE_REQUESTER), now_ms);
     expect(store_barrier_get(store, apply_and_settle(confirm).revision, &barrier));
     expect(barrier.done && barrier.grants == 3 && count_held("roles") == 0);
     expect_revoked(1, "user:p0 no longer has the requester role");
@@ -504,7 +506,8 @@ Test(movers, groups_beyond_the_login_limit_keep_no_grant)
     expect_revoked(1, "user:p0 is no longer in group:dba");
 }
 
-/* Otherwise its alert would keep firing, and it would also hold the next mover with the same cause. */
+/* If the hold (the revocations that await confirmation) stayed open, its alert would keep firing, and the next mover
+ * with the same cause would have to wait too. */
 Test(movers, a_hold_ends_when_its_grants_are_ended_in_another_way)
 {
     setup(4, DBA, "db/x");
@@ -525,7 +528,7 @@ static uint32_t slices_of_a_round(uint32_t count)
     return slices;
 }
 
-/* The leader shrinks ADVANCE until it takes about a millisecond. */
+/* The leader reduces the batch size of ADVANCE until the command takes about a millisecond. */
 Test(movers, a_slice_is_as_small_as_the_leader_wants_and_many_rules_make_it_smaller)
 {
     enum { GRANTS = 600, RULES = 100 };
@@ -567,7 +570,7 @@ Test(movers, many_eligibilities_make_a_slice_smaller)
     expect_eq(count_active(), 0);
 }
 
-/* A slice checks LIMIT_BULK_REVOCATION_JUDGED grants, and a restored store resumes midway. */
+/* One batch checks LIMIT_BULK_REVOCATION_JUDGED grants, and a restored store resumes between two batches. */
 Test(movers, one_mover_with_many_grants_is_not_held_and_they_end_in_slices)
 {
     enum { GRANTS = 2500 };

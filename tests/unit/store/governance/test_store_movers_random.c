@@ -181,7 +181,7 @@ static struct world run_seed(uint64_t seed, bool forgets)
     for (uint32_t step = 0; step < STEPS && world.fault == NULL; step++) {
         random_change(&world);
         world.store->movers.has_work &= !forgets;
-        /* Small slices, with other changes between them. */
+        /* Process the pending work in small batches, with other changes between them. */
         while (store_next_due_ms(world.store) <= T0 && fixture_pick(&world.random, 5) > 0) {
             if (fixture_pick(&world.random, 16) == 0)
                 restore_twin(&world);

@@ -58,7 +58,8 @@ static struct store *store_with_person(void)
     return store;
 }
 
-/* Checks the store's verdict, and the verdict of the stored locks, which are all that a guard receives. */
+/* Checks whether the name is locked in two ways: by querying the store, and by evaluating only the stored locks, as a
+ * guard does. */
 static void expect_locked(const struct store *store, const char *name, bool is_locked)
 {
     const struct grant_query queries[] = {

@@ -1,4 +1,5 @@
-/* Tests extensions that an enforcement point requests for a presenter, and the tasks that a point may affect. */
+/* Tests extensions that an enforcement point requests on behalf of a client that it has identified, and the tasks that
+ * a point may affect. */
 #include "base/check.h"
 #include "tests/unit/store/governance/admin_roles_fixture.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
@@ -47,7 +48,7 @@ static struct command extend_through(const char *point, uint64_t number, uint64_
     return command;
 }
 
-/* Expects that the command fails and changes nothing, not even the task's refusals. */
+/* Expects that the command fails and changes nothing, not even the task's list of refused requests. */
 static void expect_no_effect(struct store *store, struct command command, enum lapse_code code, const char *text)
 {
     const struct task before = task_numbered(store, 1);

@@ -1,4 +1,4 @@
-/* What a policy's limits count, and which grants end when it changes. */
+/* Tests what a policy's limits count, and which grants are revoked when the policy changes. */
 
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/unit.h"
@@ -172,7 +172,7 @@ Test(store_policy_limits, a_subject_with_too_many_grants_in_memory_is_past_every
     rule.automatic = true; /* one requester cannot have so many pending requests */
     fixture_must(store, fixture_applying(&policy), T0);
     for (uint32_t i = 1; i <= LIMIT_POLICY_GRANT_SCAN + 1;
-         i++) /* With a limit, each request would scan all earlier ones. */
+         i++) /* If the policy had a limit here, each request would scan all earlier requests. */
         expect_taken(request_for(store, i, "user:dev1", "a", T0));
     rule.limits.concurrent = UINT32_MAX;
     fixture_must(store, fixture_applying(&policy), T0);
@@ -232,7 +232,7 @@ Test(store_policy_limits, a_reapplied_policy_revokes_grants_of_its_removed_versi
     store_free(store);
 }
 
-/* Enough grants that they are revoked in slices. Those with odd numbers are for db/prod. */
+/* Enough grants that they are revoked in several batches. The grants with odd numbers are for db/prod. */
 #define MANY 6000u
 
 static struct store *store_in_the_middle(struct policy *policy, struct policy_rule *rule)

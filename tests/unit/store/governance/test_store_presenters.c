@@ -186,7 +186,7 @@ Test(presenters, an_active_token_represents_the_user_who_requested_it_for_themse
     command.request.terms.subject = slice_str(AGENT);
     fixture_must(store, command, T0);
 
-    /* req1 holds the other token, and must not be able to act as the agent with it. */
+    /* Token 8 belongs to a grant that req1 requested. Presenting it must not let req1 act as the agent. */
     struct store_previewer who = gateway_previewer(AGENT);
     who.presenter.token_sha256 = command.request.presented_token = key(8);
     expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_REFUSED);

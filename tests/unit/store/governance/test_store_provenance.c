@@ -157,11 +157,11 @@ Test(provenance, an_empty_or_invalid_filter_is_rejected)
 
 /* A policy that revokes the grants that it no longer allows */
 
-#define MANY 7500u /* more than one command examines */
-#define FEW 999u   /* one command examines them all */
+#define MANY 7500u /* More grants than one command examines. */
+#define FEW 999u   /* Few enough grants that one command examines all. */
 
-/* Returns a store with `n` grants of up to a minute. The rule will later allow 30 s, which only every third grant
- * satisfies. */
+/* Returns a store with `n` grants of up to a minute. The test later limits the rule to 30 s, which only every third
+ * grant satisfies. */
 static struct store *before_the_change(uint32_t n)
 {
     struct policy_rule rule = governed_rule("all", "db/*");

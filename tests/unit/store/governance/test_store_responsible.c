@@ -118,7 +118,7 @@ Test(store_responsible, the_login_the_request_the_requester_or_the_rule_names_th
     expect_responsible(store, agent_request(5, P3, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
     expect_responsible(store, agent_request(6, P0, 0, "own/x", ""), P0, RESPONSIBLE_BY_REQUESTER);
     expect_responsible(store, agent_request(7, AGENT, 0, "db/x", ""), "",
-                       RESPONSIBLE_BY_NONE);                                            /* as before an upgrade */
+                       RESPONSIBLE_BY_NONE); /* No person is responsible, as for a grant from before an upgrade. */
     expect_responsible(store, company_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NONE); /* a person's own grant */
     points_finish(store);
 }
@@ -223,7 +223,7 @@ Test(store_responsible, the_person_cannot_review_the_break_glass_grant_of_their_
     points_finish(store);
 }
 
-/* Otherwise the person's name would change, and offboarding would miss the grant. */
+/* Making the domain local would change the responsible person's name, and offboarding would then miss the grant. */
 Test(store_responsible, the_domain_of_the_person_cannot_become_a_local_domain)
 {
     struct store *store = store_with_agents();

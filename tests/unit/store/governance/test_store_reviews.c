@@ -1,5 +1,5 @@
-/* Tests break-glass access, which is immediate and short. Another person must review it in time, or the requester and
- * the subject are barred. */
+/* Tests break-glass access, which is immediate and short. Another person must review it in time, or further requests by
+ * the requester and for the subject are rejected. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -217,7 +217,7 @@ Test(store_reviews, an_approver_of_the_grant_is_refused_after_the_grant_has_left
     int64_t now = store_time_ms(store);
     expect_refusal(fixture_apply(store, close_review_command(1, "user:b1"), now), LAPSE_PERMISSION_DENIED,
                    "cannot review it");
-    /* The id can't be used by another grant either. */
+    /* While the review is open, no other grant can use the removed grant's ID. */
     struct command again = break_glass_request(1);
     again.principal = slice_str("user:req2");
     again.request.terms.subject = slice_str("user:dev2");
@@ -237,8 +237,8 @@ Test(store_reviews, an_overdue_review_bars_requester_and_subject_until_it_is_clo
     expect_eq(told.types[0], STORE_EVENT_REVIEW_OVERDUE);
     expect(review_of(store, 1).overdue);
     int64_t now = T0 + WITHIN;
-    /* The requester is barred for any subject, and the subject for any requester. This includes break-glass and other
-     * names. */
+    /* An overdue review blocks the requester's requests for any subject, and any requests for the subject. This
+     * includes break-glass requests and the persons' other names. */
     struct command requests[] = {fixture_request(3), fixture_request(4), break_glass_request(5), fixture_request(6)};
     requests[0].request.terms.subject = slice_str("user:dev2");
     requests[1].principal = slice_str("user:req2");
@@ -379,7 +379,7 @@ Test(store_reviews, malformed_review_bytes_are_rejected)
     buf_init(&bytes, REVIEW_BYTES_MAX);
     review_encode(&review, &bytes);
     expect_null(review_decode(buf_slice(&bytes), &decoded));
-    /* A prefix that ends within the required names and times must be rejected. */
+    /* An encoding that is truncated within the required names and times must be rejected. */
     for (size_t len = 0; len < 100; len++)
         expect_not_null(review_decode(slice_of(bytes.data, len), &decoded), "cut at %zu", len);
     lapse_result result = buf_append(&bytes, "\x0a\x00", 2);

@@ -157,8 +157,8 @@ Test(role_expiries, in_a_campaign_bindings_expire_unless_another_user_certifies_
     expect_eq(campaign.items, 4);
     must_apply(give_term("user:app1", 0, -90 * DAY_MS));
     must_apply(give_term("user:second", 0, -90 * DAY_MS));
-    must_apply(give_term("user:ops", 0, -90 * DAY_MS)); /* An earlier expiry is not a certification. */
-    must_apply(give_roles("user:app2", ROLE_APPROVER)); /* Nor is this. */
+    must_apply(give_term("user:ops", 0, -90 * DAY_MS)); /* Moving a role's expiry earlier does not certify the role. */
+    must_apply(give_roles("user:app2", ROLE_APPROVER)); /* Assigning the role again does not certify it. */
     expect_eq(advance_time(T0 + 1).n, 0, "a campaign on other resources leaves them alone");
     expect_eq(admin_roles_at(store, "user:app2", T0 + DAY_MS), 0, "without any ADVANCE");
     const struct seen seen = advance_time(T0 + DAY_MS);

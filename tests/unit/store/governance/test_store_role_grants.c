@@ -340,7 +340,8 @@ Test(role_grants, a_temporary_operator_cannot_create_a_self_service_role_rule)
     struct policy_rule rules[] = {automatic, governed_rule("web", "web/*")};
     must_apply(policy_named("orders", governed_rule("roles", ALL_ROLES)));
     must_apply(governed_policy(rules, 1));
-    must_apply(sent_by(TEMP, governed_policy(rules, 2))); /* a standing operator's rule may stay */
+    /* The temporary operator may keep the automatic rule that a permanent operator added. */
+    must_apply(sent_by(TEMP, governed_policy(rules, 2)));
     rules[0].resources = governed_rule("mine", "hosts/*").resources;
     expect_denied(sent_by(TEMP, governed_policy(rules, 2)), "without another person");
 }

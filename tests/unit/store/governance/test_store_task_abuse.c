@@ -117,7 +117,7 @@ Test(store_task_abuse, G5_its_id_names_no_barrier_while_its_grants_are_active)
     fixture_must(store, root, T0);
     fixture_must(store, task_ask(3, AGENT, HELPER, "db/a"), T0);
     fixture_must(store, task_pass_on(4, 2, AGENT, HELPER), T0);
-    fixture_must(store, task_use(2, 1), T0); /* The end of the root has a barrier, but the task continues. */
+    fixture_must(store, task_use(2, 1), T0); /* The task's root grant ends with a barrier, but the task continues. */
     expect(fixture_state(store, 4) == GRANT_REVOKED && fixture_state(store, 3) == GRANT_ACTIVE);
     expect_not(store_barrier_of(store, fixture_id(2), &barrier));
     fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0);

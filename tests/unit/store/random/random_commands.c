@@ -308,7 +308,7 @@ static void give_receipt(struct random_commands *world, struct command *command)
 
 /* --- governance --------------------------------------------------------------------------------------------------- */
 
-static struct policy_patterns everybody, approvers, all, databases, owners; /* Each has one pattern. */
+static struct policy_patterns everybody, approvers, all, databases, owners; /* Each of these lists has one pattern. */
 
 static struct policy_patterns single_pattern(struct slice *item, const char *text)
 {
@@ -573,7 +573,8 @@ static void report_standing(struct random_commands *world, struct command *comma
     command->report_standing_access.scan = buf_slice(&world->value);
 }
 
-/* Sets low limits, so that holds open despite the small number of users. */
+/* Generates low limits on automatic revocations, so that revocations need an operator's confirmation despite the small
+ * number of users. */
 static void generate_lifecycle(struct random_commands *world, struct command *command)
 {
     const struct object *hold = store_object_at(world->store, OBJECT_HOLD, 0);
@@ -699,7 +700,7 @@ static void fill_command(struct random_commands *world, struct command *command)
     }
 }
 
-/* Picks a command type. The shares are per thousand. */
+/* Picks a command type. Each type's share is given in parts per thousand. */
 static enum command_type some_type(struct random_commands *world)
 {
     static const struct {

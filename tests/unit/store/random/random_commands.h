@@ -12,9 +12,9 @@ struct random_commands {
     const struct store *store; /* Used to look up existing objects. */
     int64_t now_ms;
     uint32_t n_grants, n_instances;
-    uint32_t recent[RANDOM_RECENT]; /* Numbers of requests that succeeded. */
+    uint32_t recent[RANDOM_RECENT]; /* The numbers of recently accepted grant requests. */
     uint32_t n_recent;
-    struct buf value;                   /* Value of the latest command. */
+    struct buf value;                   /* Encoded data that the latest command points to. */
     uint8_t kept[3][LIMIT_OBJECT_NAME]; /* Copies of the object names in the latest command. */
     uint32_t n_kept;
 };
