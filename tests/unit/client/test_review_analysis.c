@@ -180,7 +180,7 @@ Test(review_analysis, consecutive_grants_form_a_run_in_any_order)
     const struct review_finding *found;
     struct review_span spans[] = {
         build_span("user:dev1", "db/prod/orders", NOW - 5 * HOUR + 15 * MINUTE,
-                   HOUR), /* Starts 10 minutes after the second span ends. */
+                   HOUR), /* Starts 10 minutes after the third span ends. */
         build_span("user:dev1", "db/prod/orders", NOW - 7 * HOUR, HOUR),
         build_span("user:dev1", "db/prod/orders", NOW - 6 * HOUR + 5 * MINUTE, HOUR),
         build_span("user:dev1", "db/prod/users", NOW - 4 * HOUR, HOUR),  /* Another resource. */

@@ -297,7 +297,7 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
     server.busy_ns = LIMIT_TURN_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
     /* The loop's budget of handshake steps grows with time, and nothing consumes it yet. A long iteration refills the
-     * whole budget, so it does not count as evidence. */
+     * whole budget, so the test skips it. */
     const struct tls_stream *served = (const struct tls_stream *)server.stream;
     for (unsigned shown = 0; shown < 3 && server.received < sizeof block / 4;) {
         uint64_t started_ms = served->loop->turn_at;

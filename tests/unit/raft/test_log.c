@@ -141,7 +141,7 @@ Test(log, adjacent_appends_share_one_sync)
 {
     struct node node = new_node(1 << 20);
     struct storage_job *jobs[8];
-    /* Fill the small first segment, so that none of the jobs below has to start a new segment. */
+    /* Append past the small first segment, so that none of the jobs below has to start a new segment. */
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 20)));
     for (uint64_t i = 0; i < 8; i++) {
         jobs[i] = job_append(22 + i, 1, &nonces[22 + i], 1);

@@ -418,8 +418,7 @@ Test(replica_early, a_write_on_a_far_follower_takes_effect_whatever_the_election
 
 /* --- a silent leader ---------------------------------------------------------------------------------------------- */
 
-/* Time that a follower needs to learn the normal delays of the leader's heartbeats. Until then, it waits for the full
- * election timeout. */
+/* Longer than the learning period, during which a node that has just become a follower waits for the full election timeout before it suspects the leader. */
 #define LEARNING_MS 61000
 
 Test(replica_early, a_leader_that_falls_silent_is_replaced_within_100_ms)

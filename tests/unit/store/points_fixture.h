@@ -25,7 +25,7 @@ struct points_log {
     struct barrier barrier;
     struct grant_id grant;
     int64_t session_ended_ms;
-    struct grant_id other_grants[2]; /* The `other_grant` of each session event, in order. */
+    struct grant_id other_grants[2]; /* The `other_grant` of the last session end [0] and session start [1]. */
     uint32_t n;
 };
 

@@ -241,8 +241,7 @@ Test(store, roles_are_the_union_of_all_bindings_that_match)
     expect_eq(store_roles_of(store, slice_str("a")), 1);
     expect_eq(store_roles_of(store, slice_str("c")), 0);
     expect_eq(store_roles_of(store, slice_str("")), 0);
-    /* The caller chose the rest of its name after the first `n` bytes (the last argument), so roles for longer prefixes
-     * do not apply. */
+    /* These are the roles that a caller gains by choosing the bytes of its own name after "a" or "ab". */
     expect_eq(store_roles_by_choice(store, slice_str("abc"), 1), 14);
     expect_eq(store_roles_by_choice(store, slice_str("abc"), 2), 12);
     expect_eq(store_roles_by_choice(store, slice_str("abcd"), 3), 0);
