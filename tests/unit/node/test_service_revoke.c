@@ -14,7 +14,7 @@ Test(service_revoke, a_wait_ends_a_little_before_the_calls_deadline)
         uint32_t asked_ms;
         int64_t expected_ms;
     } cases[] = {
-        {60000, 0, 59500},                                       /* The margin before the deadline is at most 500 ms. */
+        {60000, 0, 59500},                                       /* The deadline margin is at most 500 ms. */
         {2000, 0, 1900},                                         /* The margin is 5 % of the timeout. */
         {100, 0, 80},                                            /* The margin is at least 20 ms. */
         {15, 0, 0},        {2000, 700, 700}, {2000, 1999, 1900}, /* a longer requested wait is capped */

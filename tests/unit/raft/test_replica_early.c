@@ -418,7 +418,8 @@ Test(replica_early, a_write_on_a_far_follower_takes_effect_whatever_the_election
 
 /* --- a silent leader ---------------------------------------------------------------------------------------------- */
 
-/* Longer than the learning period, during which a node that has just become a follower waits for the full election timeout before it suspects the leader. */
+/* Longer than the learning period, during which a node that has just become a follower waits for the full election
+ * timeout before it suspects the leader. */
 #define LEARNING_MS 61000
 
 Test(replica_early, a_leader_that_falls_silent_is_replaced_within_100_ms)

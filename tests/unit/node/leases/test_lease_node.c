@@ -67,7 +67,8 @@ static int64_t on_clock(void *arg)
 
 static const struct lease_node_io io = {on_send, on_admitted, on_ended, on_progress, on_time};
 
-/* Returns a node in term 3 on which one point has opened a stream at START_US. The lease leader has not admitted the stream yet. */
+/* Returns a node in term 3 on which one point has opened a stream at START_US. The lease leader has not admitted the
+ * stream yet. */
 static struct desk *desk_new(void)
 {
     struct desk *desk = mem_calloc(1, sizeof *desk);
