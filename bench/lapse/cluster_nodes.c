@@ -160,7 +160,8 @@ lapse_result cluster_node_start(struct cluster *cluster, uint32_t node, struct l
         args[n++] = *flag;
     args[n] = NULL;
     void *node_namespace = cluster->partition == NULL ? NULL : partition_namespace(cluster->partition, node);
-    return process_start(&system->nodes[node - 1], args, node_namespace == NULL ? NULL : partition_prepare, node_namespace, error);
+    return process_start(&system->nodes[node - 1], args, node_namespace == NULL ? NULL : partition_prepare,
+                         node_namespace, error);
 }
 
 static lapse_result nodes_start(struct cluster *cluster, struct lapse_error *error)

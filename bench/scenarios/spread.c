@@ -272,7 +272,7 @@ static lapse_result run_others(struct spread *spread, struct lapse_error *error)
     if (spread->late > 0)
         report_note(spread->bench->report,
                     "in %" PRIu32 " cases, a watcher had no event %d s after the revocation was acknowledged: its node "
-                                  "was partitioned or hung",
+                    "was partitioned or hung",
                     spread->late, EVENT_TIMEOUT_MS / 1000);
     return result;
 }

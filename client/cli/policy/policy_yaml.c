@@ -137,7 +137,8 @@ static const struct yaml_at *find_location(const struct yaml_at *root, const str
             map = map->next;
     }
     if (position->member != NULL)
-        found = yaml_field_location(map, position->rule >= 0 ? policy_rule_keys : policy_keys, position->member, position->item);
+        found = yaml_field_location(map, position->rule >= 0 ? policy_rule_keys : policy_keys, position->member,
+                                    position->item);
     return found != NULL ? found : map;
 }
 

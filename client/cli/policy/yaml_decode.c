@@ -86,7 +86,8 @@ static lapse_result parse_number(const struct yaml_tree *tree, const struct yaml
         number = number * 10 + (uint64_t)(at->text.data[i] - '0');
     }
     if (!valid || number > UINT32_MAX)
-        return yaml_fail(tree, at, error, "\"%s\" is not a whole number from 0 to 4294967295", format_for_message(at->text, text));
+        return yaml_fail(tree, at, error, "\"%s\" is not a whole number from 0 to 4294967295",
+                         format_for_message(at->text, text));
     *value = (uint32_t)number;
     return lapse_ok();
 }
@@ -99,7 +100,8 @@ static lapse_result parse_duration(const struct yaml_tree *tree, const struct ya
     if (!lapse_is_ok(result))
         return result;
     if (!time_parse_duration(scalar_cstr(at), value))
-        return yaml_fail(tree, at, error, "\"%s\" is not a duration like 30s, 15m, 8h or 1h30m", format_for_message(at->text, text));
+        return yaml_fail(tree, at, error, "\"%s\" is not a duration like 30s, 15m, 8h or 1h30m",
+                         format_for_message(at->text, text));
     return lapse_ok();
 }
 
@@ -233,8 +235,10 @@ static lapse_result unknown_key(const struct yaml_tree *tree, const struct yaml_
     }
     const char *best = suggest_name(&suggestion);
     if (best != NULL)
-        return yaml_fail(tree, key, error, "unknown key \"%s\"; did you mean \"%s\"?", format_for_message(key->text, text), best);
-    return yaml_fail(tree, key, error, "unknown key \"%s\"; valid keys: %s", format_for_message(key->text, text), known);
+        return yaml_fail(tree, key, error, "unknown key \"%s\"; did you mean \"%s\"?",
+                         format_for_message(key->text, text), best);
+    return yaml_fail(tree, key, error, "unknown key \"%s\"; valid keys: %s", format_for_message(key->text, text),
+                     known);
 }
 
 lapse_result yaml_decode(struct yaml_tree *tree, const struct yaml_at *map, const struct yaml_key *keys, void *object,

@@ -72,8 +72,8 @@ Test(guard_moves, an_explicit_move_requires_a_cached_grant_that_allows_the_query
     put_grant(&f, write_grant_spec(2, deadline_ms));
     struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "write", &decision);
     put_grant(&f, write_grant_spec(3, deadline_ms - 1));
-    put_grant(&f,
-              (struct fake_grant){.number = 4, .state = GRANT_ACTIVE, .action = "drop", .deadline_ms = deadline_ms + 1});
+    put_grant(
+        &f, (struct fake_grant){.number = 4, .state = GRANT_ACTIVE, .action = "drop", .deadline_ms = deadline_ms + 1});
     put_grant(&f, write_grant_spec(5, deadline_ms + 1));
     expect(!lapse_guard_session_move(session, fake_edge_id(3)), "an earlier deadline");
     expect(!lapse_guard_session_move(session, fake_edge_id(4)), "another action");

@@ -94,7 +94,8 @@ Test(audit_frame, a_request_has_a_range_and_a_response_has_its_declared_record_c
     expect_not(is_taken(
         &(struct audit_frame){.kind = AUDIT_RECORDS, .records = {.sequence = 1, .hash = hash, .first = 1, .last = 2}}));
     expect_not(is_taken(&(struct audit_frame){.kind = AUDIT_HEAD_ANNOUNCEMENT}));
-    expect(is_taken(&(struct audit_frame){.kind = AUDIT_HEAD_ANNOUNCEMENT, .head_announcement.signed_head = slice_str("x")}));
+    expect(is_taken(
+        &(struct audit_frame){.kind = AUDIT_HEAD_ANNOUNCEMENT, .head_announcement.signed_head = slice_str("x")}));
 }
 
 /* --- columns ------------------------------------------------------------------------------------------------------ */
