@@ -15,11 +15,10 @@
 #define PIECE (64 * 1024)
 #define PAUSE_NS 200000      /* Pause between reads, so that the CPUs are not the bottleneck. */
 #define BEFORE_NS 20000000LL /* Duration of a download before its revocation. */
-#define TERMINATION_TIMEOUT_NS                                                                                         \
 /* A download counts as not terminated if it is still running when this time has passed since its revocation. */
-2000000000LL
+#define TERMINATION_TIMEOUT_NS 2000000000LL
 
-    struct download {
+struct download {
     int fd;
     int64_t last_ns; /* Arrival time of the last byte. */
     bool ended;

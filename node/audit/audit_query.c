@@ -109,7 +109,7 @@ static void bind_filter(sqlite3_stmt *statement, const struct audit_job *job)
     if (filter->covering)
         return;
     if (is_subtree(resource)) {
-        /* For the subtree "db/prod/*", search from "db/prod/" to "db/prod0", because "0" follows "/" in ASCII. */
+        /* For the subtree below "db/prod", search from "db/prod/" to "db/prod0", because "0" follows "/" in ASCII. */
         resource.len--;
         CHECK(slice_to_cstr(resource, after, sizeof after));
         after[resource.len - 1]++;
