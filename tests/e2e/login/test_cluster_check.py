@@ -128,7 +128,7 @@ class Check(unittest.TestCase):
         three.kill()
         self.addCleanup(three.start)
         self.wait_for_findings(1, [f"failed node {three.endpoint}: .* -- The port is closed", "failed peers node 1: cannot reach node 3 .*closed from here",
-                            "warning voters : 2 of 3 are available: if one fails", f"failed login .*directs users to {three.endpoint}"], self.plan)
+                            "warning voters : 2 of 3 are available: if one of these nodes fails", f"failed login .*directs users to {three.endpoint}"], self.plan)
         two.pause()
         self.addCleanup(two.resume)
         self.wait_for_findings(1, [f"failed node {one.endpoint}: .*cannot perform a quorum read", f"failed node {two.endpoint}: .* -- The port is open",
