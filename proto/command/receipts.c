@@ -91,7 +91,8 @@ static lapse_result validate_receipt(const struct receipt *receipt, struct lapse
     if (random_id_is_zero(&receipt->instance))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a receipt's instance is missing");
     if (receipt->level < RECEIPT_ENFORCED || receipt->level > RECEIPT_FAILED)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a receipt's level must be between 1 and %d", RECEIPT_FAILED);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a receipt's outcome (level) must be between 1 and %d",
+                          RECEIPT_FAILED);
     if (receipt->others.len % sizeof receipt->instance.bytes != 0 ||
         (receipt->others.len > 0 && receipt->level != RECEIPT_ENFORCED))
         return lapse_fail(

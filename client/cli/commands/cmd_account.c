@@ -217,6 +217,6 @@ EXAMPLES(account_move_examples) = {
     {"move all accounts to a new identity provider", "lapse account move corp newcorp", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_account_move = {
     "account move", "ISSUER NEW-ISSUER", 2, 2, "move users' accounts to another issuer",
-    "Users keep their names and their access when they log in through the new issuer. Logins of the old accounts become invalid, unless you specify --keep. If you are logged in with an old account, you must log in through the new issuer first. You can safely run the command again after an interruption. Requires the operator role.",
+    "Users keep their names and their access when they log in through the new issuer. Logins of the old accounts become invalid, unless you specify --keep. If your own login is from the old issuer, the command stops at your account. Log in through the new issuer, and run it again. You can safely run the command again after an interruption. Requires the operator role.",
     move_flags, account_move_examples, cmd_account_move, true};
 /* clang-format on */

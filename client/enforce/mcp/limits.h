@@ -5,7 +5,7 @@
 /* Number of threads with which the MCP gateway requests grants (client/enforce/mcp/access.h). The same number of
  * threads report uses. */
 #define LIMIT_MCP_ACCESS_WORKERS 8u
-/* Timeout of one request from the MCP gateway to the cluster. */
+/* Total time for the cluster requests of one MCP gateway job, including the wait for a worker thread. */
 #define LIMIT_MCP_ACCESS_CALL_MS 5000u
 /* Highest value of access.wait-ms, the time for which a tool call waits for approval. It is below the one-minute
  * timeout of the official MCP clients. */

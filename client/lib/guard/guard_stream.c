@@ -283,7 +283,7 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
             stream->lease_renewed_us = guard->state.last_contact_us;
         stream->renewal_deadline_us = stream->late_us = 0;
     } else {
-        /* A busy node sends pongs without a renewal to all its points at once. To reduce its load, points with a long
+        /* A busy node withholds renewals from all its points at the same time. To reduce its load, points with a long
          * remaining lease retry less often. */
         int64_t now_us = guard_now_us(guard), part_us = (guard->state.valid_until_us - now_us) / PING_RETRY_DIVISOR;
         stream->ping_due_us = min_i64(stream->ping_due_us, now_us + max_i64(part_us, PING_RETRY_US));

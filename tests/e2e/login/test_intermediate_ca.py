@@ -113,7 +113,7 @@ class IntermediateCa(unittest.TestCase):
             return run("psql", "-X", f"{proxy.conninfo('read', person=name)} sslrootcert={trusted}", "-c", "select 1", check=False).stderr
 
         eventually("the proxy has identified the operator, who has no grant", lambda: "no access" in psql("operator"))
-        self.assertRegex(psql("from-sibling"), "unknown ca|SSL SYSCALL|closed")  # A TCP reset can overtake the TLS alert.
+        self.assertRegex(psql("from-sibling"), "no password supplied")  # The proxy ignores the certificate and requests a token.
 
 
 if __name__ == "__main__":
