@@ -38,7 +38,7 @@ prepend() {
 set_up_database() {
   local reader="\"${database}_read\"" writer="\"${database}_write\""
   # The script's own role has an expired password. For an application's role of the same name, CREATE ROLE fails before the lines below lock it out.
-  [ "$(sql -c 'SET search_path = pg_catalog' -c "SELECT rolvaliduntil < now() FROM pg_roles WHERE oid = to_regrole('$reader')")" = t ] ||
+  [ "$(sql -c "SELECT rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() FROM pg_catalog.pg_roles WHERE oid OPERATOR(pg_catalog.=) pg_catalog.to_regrole('$reader')")" = t ] ||
     sql --single-transaction -f - <"$roles"
   prepend ident_file "lapse  lapse-proxy  lapse_proxy
 lapse  lapse-proxy  $reader
