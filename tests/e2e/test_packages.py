@@ -5,6 +5,7 @@ test_packages.py --benchmark prints the latency that the packages add to a reque
 
 import contextlib
 import fcntl
+import os
 import signal
 import socket
 import socketserver
@@ -22,6 +23,7 @@ import test_programs
 
 GO, NODEJS, EXAMPLES = ROOT / "client/go", ROOT / "client/nodejs", ROOT / "docs/examples"
 GUIDE = "docs/guides/integrate-a-proxy.md"
+os.environ["GOCACHE"] = str(BUILD / "tests/go-cache")  # Go's default requires a home directory.
 
 
 def build_go_example(name):
