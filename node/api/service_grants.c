@@ -127,10 +127,8 @@ static lapse_result prepare_get(const struct unary_request *request, struct core
 
 static lapse_result parse_list_token(struct core_call *call, const char *token, struct lapse_error *error)
 {
-    char cursor[17] = "";
-    memcpy(cursor, token, strnlen(token, sizeof cursor - 1));
-    lapse_result result = parse_page_token(cursor, &call->scan.cursor, error);
-    return lapse_is_ok(result) ? parse_page_token(token + strlen(cursor), &call->scan.cursor_origin, error) : result;
+    lapse_result result = parse_page_cursor(&token, &call->scan.cursor, error);
+    return lapse_is_ok(result) ? parse_page_token(token, &call->scan.cursor_origin, error) : result;
 }
 
 static lapse_result prepare_list(const struct unary_request *request, struct core_call *call, struct lapse_error *error)

@@ -141,6 +141,15 @@ lapse_result parse_page_token(const char *token, uint64_t *cursor, struct lapse_
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE);
 }
 
+lapse_result parse_page_cursor(const char **token, uint64_t *cursor, struct lapse_error *error)
+{
+    char digits[17] = "";
+    const size_t len = strnlen(*token, sizeof digits - 1);
+    memcpy(digits, *token, len);
+    *token += len;
+    return parse_page_token(digits, cursor, error);
+}
+
 lapse_result parse_page_size(uint32_t requested_size, uint32_t *page, struct lapse_error *error)
 {
     if (requested_size > LIMIT_PAGE)

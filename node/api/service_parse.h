@@ -33,6 +33,8 @@ lapse_result parse_scope(struct core_call *call, const char patterns[][LIMIT_RES
                          struct slice *scope, struct lapse_error *error) LAPSE_MUST_USE;
 #define PAGE_TOKEN_ADVICE "invalid page_token: pass the unmodified next_page_token of the previous page"
 lapse_result parse_page_token(const char *token, uint64_t *cursor, struct lapse_error *error) LAPSE_MUST_USE;
+/* Parses the cursor at the start of a page token that has a second part, and advances `*token` to that part. */
+lapse_result parse_page_cursor(const char **token, uint64_t *cursor, struct lapse_error *error) LAPSE_MUST_USE;
 /* Parses a page size, where 0 means 100. Returns OUT_OF_RANGE above LIMIT_PAGE. */
 lapse_result parse_page_size(uint32_t requested_size, uint32_t *page, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message,

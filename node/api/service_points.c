@@ -14,13 +14,9 @@
 /* Parses a page token, which identifies the last point of the previous page by its registration revision and its id. */
 static lapse_result parse_point_token(struct core_call *call, const char *token, struct lapse_error *error)
 {
-    char revision[17] = "";
-    size_t len = strnlen(token, sizeof revision - 1);
-    memcpy(revision, token, len);
-    call->scan.after = core_call_keep(call, token + len, strlen(token + len));
-    if (call->scan.after.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE);
-    return parse_page_token(revision, &call->scan.cursor, error);
+    lapse_result result = parse_page_cursor(&token, &call->scan.cursor, error);
+    call->scan.after = core_call_keep(call, token, strlen(token));
+    return call->scan.after.len > 0 ? result : lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE);
 }
 
 static lapse_result prepare_list_points(const struct unary_request *request, struct core_call *call,
@@ -69,11 +65,9 @@ static lapse_result prepare_find_points(const struct unary_request *request, str
  * the session's id. */
 static lapse_result parse_session_token(struct core_call *call, const char *token, struct lapse_error *error)
 {
-    char revision[17] = "";
     struct grant_id id;
-    memcpy(revision, token, strnlen(token, sizeof revision - 1));
-    lapse_result result = parse_page_token(revision, &call->scan.cursor, error);
-    if (lapse_is_ok(result) && !lapse_is_ok(grant_id_parse(slice_str(token + strlen(revision)), &id)))
+    lapse_result result = parse_page_cursor(&token, &call->scan.cursor, error);
+    if (lapse_is_ok(result) && !lapse_is_ok(grant_id_parse(slice_str(token), &id)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE);
     if (lapse_is_ok(result))
         memcpy(call->scan.instance.bytes, id.bytes, sizeof id.bytes);
