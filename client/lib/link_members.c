@@ -137,13 +137,15 @@ void link_members_load(struct link *link)
         update_endpoints(link);
 }
 
-bool link_apply_membership(struct link_connection *connection, struct slice bytes)
+lapse_result link_apply_membership(struct link_connection *connection, struct slice bytes, struct lapse_error *error)
 {
     struct membership received;
     if (!membership_decode(bytes, &received))
-        return false;
+        return lapse_fail(error, LAPSE_INTERNAL, "the node sent a malformed member list");
     adopt_membership(connection->link, connection, &received);
-    return !membership_is_removed(&connection->link->membership, connection->node);
+    if (membership_is_removed(&connection->link->membership, connection->node))
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the node is not a member of the cluster");
+    return lapse_ok();
 }
 
 const struct membership *link_membership(const struct link *link)

@@ -348,8 +348,9 @@ static void handle_head(struct lapse_guard *guard, struct lapse_bytes bytes)
 
 static void handle_membership(struct lapse_guard *guard, struct lapse_bytes bytes)
 {
-    if (!link_apply_membership(guard->stream.connection, slice_of(bytes.data, bytes.len)))
-        guard_stream_cancel(guard, "the node is not a member of the cluster");
+    struct lapse_error error;
+    if (!lapse_is_ok(link_apply_membership(guard->stream.connection, slice_of(bytes.data, bytes.len), &error)))
+        guard_stream_cancel(guard, error.message);
 }
 
 static void handle_message(struct lapse_guard *guard, const struct guard_message *message)

@@ -589,6 +589,17 @@ Test(guard, a_malformed_message_ends_the_stream)
     end(&f);
 }
 
+Test(guard, a_malformed_member_list_is_reported_as_such)
+{
+    struct fixture f;
+    begin(&f);
+    SET(f.edge, holds_registrations, true);       /* A new registration would clear the message. */
+    fake_edge_raw(f.edge, "\x72\x02\x10\x01", 4); /* A membership with an epoch, but without members. */
+    expect_left(&f);
+    expect_not_null(strstr(status_of(&f).message, "malformed member list"));
+    end(&f);
+}
+
 Test(guard, an_invalid_grant_empties_the_cache)
 {
     struct fixture f;
