@@ -344,6 +344,14 @@ lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, 
     return result;
 }
 
+uint32_t changes_count_withheld(const struct changes *changes)
+{
+    uint32_t n = 0;
+    for (uint32_t i = changes->n_sent; i < changes->n; i++)
+        n += changes->all[i].wanted != NULL && !is_expired(changes, changes->all[i].wanted);
+    return n;
+}
+
 /* ---- Sending */
 
 uint32_t changes_fit(const struct changes *changes, uint32_t from)

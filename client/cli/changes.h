@@ -35,6 +35,9 @@ lapse_result changes_read_cluster(struct cli *cli, struct changes *changes, stru
  * set. */
 lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes,
                           struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns how many skipped entries specify access that would be valid now. This excludes entries whose `until` has
+ * passed and entries that are in no file, because skipping those is what the files and flags specify. */
+uint32_t changes_count_withheld(const struct changes *changes);
 /* Returns how many changes, starting at `from`, fit into one change set (at least one). */
 uint32_t changes_fit(const struct changes *changes, uint32_t from);
 /* Sends `n` changes as one set. `args` holds everything except the items. Sets `*revision` to the revision of the set's

@@ -473,6 +473,18 @@ static int check_and_send(struct cli *cli, const struct changes *changes, uint64
     return cli->command == &command_apply ? send_changes(cli, changes, revision) : try_changes(cli, changes);
 }
 
+/* Reports the entries whose access the files specify but `lapse apply` has not granted. Returns an exit code. */
+static int report_withheld(const struct changes *changes)
+{
+    const uint32_t n = changes_count_withheld(changes);
+    if (n == 0)
+        return CLI_OK;
+    fprintf(stderr,
+            "lapse: skipped %" PRIu32 " %s that would restore removed access; `lapse diff` shows what to correct\n", n,
+            n == 1 ? "entry" : "entries");
+    return CLI_INCOMPLETE;
+}
+
 static int cmd_diff_or_apply(struct cli *cli)
 {
     const bool applies = cli->command == &command_apply;
@@ -503,6 +515,8 @@ static int cmd_diff_or_apply(struct cli *cli)
                 changes.n_sent, changes.id);
     if (code == CLI_OK && !applies && changes.n_sent > 0 && cli_given(cli, "exit-code"))
         code = CLI_DIFFERS;
+    if (code == CLI_OK && applies)
+        code = report_withheld(&changes);
     json_decref(losses);
     json_decref(list);
     changes_free(&changes);
@@ -545,6 +559,6 @@ EXAMPLES(apply_examples) = {
     {"apply the files from a pipeline", "lapse apply access --reason \"merge request 42\" --source access@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_apply = {
     "apply", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "apply roles, eligibility, policies, issuers and domains from files",
-    "The changes are applied atomically, and each is validated like its individual command. The command fails with exit code 5 if the same entries were changed concurrently. Running it again changes nothing. Entries that are not in any file are kept, unless you add --prune. Use `lapse export` to create the initial files. If a policy revokes grants, the command waits for the revocation and has the exit codes of `lapse revoke`. It exits with code 9 while that revocation awaits confirmation. Requires the operator role.",
+    "The changes are applied atomically, and each is validated like its individual command. The command fails with exit code 5 if the same entries were changed concurrently. Running it again changes nothing. Entries that are not in any file are kept, unless you add --prune. Use `lapse export` to create the initial files. If a policy revokes grants, the command waits for the revocation and has the exit codes of `lapse revoke`. It exits with code 9 while that revocation awaits confirmation, and if it skips an entry because the member has left or the entry was not certified. Requires the operator role.",
     apply_flags, apply_examples, cmd_diff_or_apply, true};
 /* clang-format on */

@@ -316,11 +316,13 @@ static int cmd_audit_export(struct cli *cli)
                                   .write = write_text,
                                   .arg = cli->out};
     int code = parse_range(cli, &newest, &export);
-    if (code == CLI_OK && !lapse_is_ok(audit_export_write(&export, &signed_to, &error)))
+    if (code == CLI_OK && !lapse_is_ok(audit_export_write(&export, &signed_to, &error))) {
         code = cli_fail(&error);
-    else if (code == CLI_OK && signed_to < export.to && !export.ocsf)
+    } else if (code == CLI_OK && signed_to < export.to && !export.ocsf) {
         fprintf(stderr, "lapse: no signed head covers the records after %" PRIu64 ", so they cannot be verified\n",
                 signed_to);
+        code = CLI_INCOMPLETE;
+    }
     lapse_audit_head_free(&newest);
     return code;
 }
@@ -572,7 +574,7 @@ EXAMPLES(audit_export_examples) = {
     {"export all records for an auditor", "lapse audit export >audit.jsonl", OPERATOR, "REVOKED", 0},
     {"export all records for a SIEM", "lapse audit export --format ocsf >ocsf.jsonl", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_audit_export = {
-    "audit export", "", 0, 0, "print all records with their hashes and signed heads", "Prints one JSON object per line, as described in lapse-audit(5). The last line is a head that a node has signed for this call.", audit_export_flags, audit_export_examples, cmd_audit_export, true, .reads = true};
+    "audit export", "", 0, 0, "print all records with their hashes and signed heads", "Prints one JSON object per line, as described in lapse-audit(5). The last line is a head that a node has signed for this call. The exit code is 9 if no signed head covers the last records.", audit_export_flags, audit_export_examples, cmd_audit_export, true, .reads = true};
 
 static const struct cli_flag audit_verify_flags[] = {
     {.name = "keys", .value = "FILE|DIR", .kind = CLI_LIST, .required = true,

@@ -178,11 +178,11 @@ class Apply(unittest.TestCase):
         self.call("Locks", "Offboard", request_id="gone", subject="user:gone", reason="has left")
         self.call("Eligibilities", "StartCampaign", request_id="q1", campaign={"name": "q1", "members": ["user:idle"], "due_ms": -1})
         eventually("the campaign has removed both entries", lambda: "idle" not in self.eligible() and "user:idle" not in self.roles())
-        output = self.apply()
-        for line in ("roles of user:gone: skipped: its member was offboarded", "roles of user:idle: skipped: it expired", "eligibility idle: skipped: it expired", "Nothing to change."):
+        output = self.apply(code=9)
+        for line in ("skipped 3 entries that would restore removed access", "roles of user:gone: skipped: its member was offboarded", "roles of user:idle: skipped: it expired", "eligibility idle: skipped: it expired", "Nothing to change."):
             self.assertIn(line, output)
         self.write(**files(day(60)))
-        self.apply()
+        self.assertIn("skipped 2 entries that", self.apply(code=9))
         self.assertIn("idle", self.eligible())
 
     def test_a_policy_that_ends_grants_waits_for_the_enforcement_points(self):
