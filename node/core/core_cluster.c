@@ -309,6 +309,12 @@ void core_cluster_add_node(struct core_call *call)
         begun = lapse_ok(); /* The call is a retry. */
     else if (call->node.update_address)
         begun = replica_move(call->core->replica, call->node.id, address, &call->error);
+    else if (core_was_removed(call->core, call->node.id, 0))
+        begun = lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
+                           "cannot add node %" PRIu64
+                           ": a removed node had this id, and its certificates would become valid again. "
+                           "Create the node with a new id",
+                           call->node.id);
     else
         begun = replica_add(call->core->replica, call->node.id, address, &call->error);
     answer_change(call, begun, lapse_v1_AddNodeResponse_fields, &message);

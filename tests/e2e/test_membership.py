@@ -107,6 +107,8 @@ class Membership(unittest.TestCase):
                 if removed.process is not None:
                     removed.kill()
             self.assertTrue(cluster.request_active(node=others[0]).id)
+            with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "a removed node had this id"):
+                self.change(cluster, "AddNode", node_id=removed.id, address=f"127.0.0.1:{removed.peer_port}")
 
     def test_unauthorised_and_invalid_changes_are_rejected(self):
         with Cluster() as cluster:
@@ -124,6 +126,7 @@ class Membership(unittest.TestCase):
     def test_a_node_that_never_joined_can_be_removed_and_changes_continue(self):
         with Cluster() as cluster:
             self.change(cluster, "AddNode", node_id=4, address="127.0.0.1:1")
+            self.assertIn("node 4 is not responding", cluster.said("operator", "cluster", "add-node", 4, "127.0.0.1:1", "--timeout", "10s", code=9))
             self.change(cluster, "RemoveNode", node_id=4)
             eventually("the node is removed", lambda: len(cluster.status(cluster.leader()).nodes) == 3)
             # Removing the reachable follower would leave two voters, of which one is dead.

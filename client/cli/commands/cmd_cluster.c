@@ -501,16 +501,16 @@ static void query_link(struct cli *cli, uint64_t id, const char *address, char l
     lapse_cluster_status_free(&status);
 }
 
-#define CONNECT_WAIT_MS 5000
+#define MOVE_WAIT_MS 5000
 
-/* Waits briefly for the node to connect, and prints a warning if it does not. */
-static void warn_unless_connected(struct cli *cli, uint64_t id, const char *address)
+/* Returns whether the node connects within `timeout_ms`, and prints a warning if it does not. */
+static bool await_connection(struct cli *cli, uint64_t id, const char *address, int64_t timeout_ms)
 {
     char link[16];
-    for (int waited_ms = 0; waited_ms < CONNECT_WAIT_MS; waited_ms += POLL_INTERVAL_MS) {
+    for (int64_t waited_ms = 0; waited_ms < timeout_ms; waited_ms += POLL_INTERVAL_MS) {
         query_link(cli, id, address, link);
         if (strcmp(link, "connected") == 0 || strcmp(link, "self") == 0)
-            return;
+            return true;
         (void)usleep(POLL_INTERVAL_MS * 1000);
     }
     fprintf(stderr,
@@ -519,6 +519,7 @@ static void warn_unless_connected(struct cli *cli, uint64_t id, const char *addr
             "node id. To correct the address: lapse cluster set-address %" PRIu64
             " HOST:PORT; to remove the node: lapse cluster remove-node %" PRIu64 "\n",
             id, address, id, id);
+    return false;
 }
 
 /* Runs `lapse cluster add-node` and `set-address`. */
@@ -533,8 +534,9 @@ static int cmd_add_node(struct cli *cli)
     if (!lapse_is_ok(lapse_add_node(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
     int code = print_change(cli, &change, moves ? "The address is being changed" : "The node is being added");
-    warn_unless_connected(cli, args.node_id, args.address);
-    return code;
+    const bool is_connected = await_connection(cli, args.node_id, args.address, moves ? MOVE_WAIT_MS : cli->timeout_ms);
+    /* A node is normally stopped while its address is changed, but a new node must already be running. */
+    return is_connected || moves ? code : CLI_INCOMPLETE;
 }
 
 /* Requests the committed configuration. The cluster's status would also show a change that is not committed. */
@@ -700,7 +702,7 @@ const struct cli_command command_cluster_prefer = {
 EXAMPLES(add_node_examples) = {
     {"add a node that was created with `lapsed join`, using the address of its peer port", "lapse cluster add-node 4 lapse4.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_add_node = {
-    "cluster add-node", "NODE-ID HOST:PORT", 2, 2, "add a node to the cluster", "First create the node with `lapsed join` and start it. The node catches up and then becomes a voter automatically. Requires the standing operator role.", NULL, add_node_examples, cmd_add_node, true};
+    "cluster add-node", "NODE-ID HOST:PORT", 2, 2, "add a node to the cluster", "First create the node with `lapsed join` and start it. The node catches up and then becomes a voter automatically. The command exits with code 9 if the node does not connect within --timeout; the node then remains a member. The id of a removed node must not be reused. Requires the standing operator role.", NULL, add_node_examples, cmd_add_node, true};
 
 EXAMPLES(set_address_examples) = {
     {"move node 2 to another machine or port", "lapse cluster set-address 2 lapse2b.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};

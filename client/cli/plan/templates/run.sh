@@ -207,7 +207,7 @@ step_nodes() {
     awk '$1 == "cluster" { print $2 }' <<<"$status" >"node$id/cluster-id"
     initialise "node$id"
     on "node$id" start
-    lapse cluster add-node "$id" "${peer[node$id]}"
+    lapse cluster add-node "$id" "${peer[node$id]}" --timeout "${LAPSE_TIMEOUT:-1m}"
     lapse cluster status --voters $(($(lapse cluster status | grep -cE "^[0-9]+ "))) --timeout "${LAPSE_TIMEOUT:-5m}" >/dev/null
   done
   wait_for_voters
