@@ -109,6 +109,12 @@ install_quietly() {
   return "$status"
 }
 
+# Prints the mirror that this machine already uses, so that a private mirror also serves backports. debian_mirror CODENAME
+debian_mirror() {
+  apt-get indextargets --format '$(REPO_URI) $(CODENAME) $(COMPONENT)' 'Created-By: Packages' |
+    awk -v codename="$1" '$2 == codename && $3 == "main" { print $1; exit }'
+}
+
 libraft_is_there() {
   [[ $(installed_version libraft-dev) == "$libraft_version"-* ]]
 }
