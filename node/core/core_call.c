@@ -144,10 +144,12 @@ static void answer_check(struct core_call *call)
     /* The grant that came closest to allowing the access may be for another resource, so check that the caller may see
      * it. */
     found = found && core_call_may_see(call, &grant);
-    core_call_finish(call,
-                     PROTO_ENCODE(&call->response, check_response, PROTO_POINT(position), .allowed = allowed,
-                                  .verdict = slice_str(grant_verdict_name(verdict)), .grant = found ? &grant : NULL,
-                                  .valid_for_ms = allowed ? grant.deadline_ms - call->time_ms : 0));
+    const int64_t token_until_ms = allowed && call->check.token_sha256.len > 0 ? grant.token_until_ms : 0;
+    core_call_finish(
+        call, PROTO_ENCODE(&call->response, check_response, PROTO_POINT(position), .allowed = allowed,
+                           .verdict = slice_str(grant_verdict_name(verdict)), .grant = found ? &grant : NULL,
+                           .valid_for_ms =
+                               allowed ? token_deadline_ms(grant.deadline_ms, token_until_ms) - call->time_ms : 0));
 }
 
 static void run_check(struct core_call *call)

@@ -84,12 +84,18 @@ lapse_result locations_validate(struct slice locations, struct slice scope, stru
     return result;
 }
 
+static bool is_optional_key(struct slice key)
+{
+    return key.len == 0 || key.len == LOGIN_KEY_BYTES;
+}
+
 static lapse_result validate_session(const struct unverified_session *session, struct lapse_error *error)
 {
     const struct slice names[] = {session->subject, session->presenter, session->requester};
-    if (random_id_is_zero(&session->id) || (session->login_key.len != 0 && session->login_key.len != LOGIN_KEY_BYTES))
+    if (random_id_is_zero(&session->id) || !is_optional_key(session->login_key) ||
+        !is_optional_key(session->token_login_key))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "sessions: each session must have an id of 16 random bytes, and its login_key must be empty "
+                          "sessions: each session must have an id of 16 random bytes, and its login keys must be empty "
                           "or have %d bytes",
                           LOGIN_KEY_BYTES);
     lapse_result result = printable_validate(session->description, LIMIT_SESSION_DESCRIPTION, "description", error);

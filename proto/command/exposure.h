@@ -59,7 +59,7 @@ struct exposed_grant {
 struct unverified_session {
     struct random_id id;
     struct slice grants; /* Encoded; iterate with exposed_grant_next(). */
-    struct slice subject, resource, presenter, requester, login_key, description, reason;
+    struct slice subject, resource, presenter, requester, login_key, token_login_key, description, reason;
     int64_t since_ms;
     bool abandoned;
     uint32_t n_grants; /* Set by the decoder. */

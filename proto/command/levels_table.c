@@ -11,7 +11,7 @@
 
 /* The number of fields, in all messages that a command can contain, that belong to the first level. It excludes
  * the attributes of a grant, which declare their levels in the schema (docs/internals/add-a-field.md). */
-#define FIRST_LEVEL_FIELDS 573
+#define FIRST_LEVEL_FIELDS 574
 
 #define ATTRIBUTE(number, level) {&layout_disk_grant_terms, number, level},
 

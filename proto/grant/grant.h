@@ -164,7 +164,10 @@ struct grant {
     struct grant_id extends;
     int64_t access_started_ms;
     struct slice token_sha256; /* 32 bytes, or empty. */
-    int64_t duration_ms;       /* The requested duration; 0 if a deadline was requested. */
+    /* The key and the expiry of the login that obtained the token; empty and 0 if no login did. */
+    struct slice token_login_key;
+    int64_t token_until_ms;
+    int64_t duration_ms; /* The requested duration; 0 if a deadline was requested. */
     int64_t not_before_ms;
     int64_t deadline_ms; /* Set at activation at the latest, and never changed afterwards. */
     int64_t pending_until_ms;
@@ -192,6 +195,12 @@ int64_t time_of_caller(int64_t caller_ms, int64_t now_ms);
 static inline bool grant_deadline_is_fixed(const struct grant *grant)
 {
     return grant->duration_ms == 0 || grant->access_started_ms > 0;
+}
+
+/* Returns the time from which a grant's token is invalid. `token_until_ms` is 0 if no login obtained the token. */
+static inline int64_t token_deadline_ms(int64_t deadline_ms, int64_t token_until_ms)
+{
+    return token_until_ms != 0 && token_until_ms < deadline_ms ? token_until_ms : deadline_ms;
 }
 
 /* Returns the total number of approvals that the grant needs. Without steps it is 1, or 0 if the rule is automatic and
@@ -240,9 +249,9 @@ struct grant_query {
     /* SHA-256 of a bearer token, 32 bytes. If it is set, only the token's grant is considered, and `subject` may be
      * empty. The caller looks up the grant by the token; grant_allows() does not check the token. */
     struct slice token_sha256;
-    /* The requester of the token's grant, who may also hold the token. The caller sets this member after it has found
-     * the grant. Locks are also matched against this name (lock.h). */
-    struct slice requester;
+    /* The requester of the token's grant, who may also hold the token, and the key of the login that obtained the
+     * token. The caller sets these members after it has found the grant. Locks are also matched against them (lock.h). */
+    struct slice requester, token_login_key;
 };
 
 /* The result of a check. The reasons for a denial are tested in this order, and the first that applies is returned. A

@@ -40,7 +40,7 @@ bool lock_denies(const struct lock *lock, const struct grant_query *query, int64
     if (!lock_holds(lock, now_ms))
         return false;
     if (lock->kind == LOCK_LOGIN)
-        return is_lock_for_key(lock, query->key);
+        return is_lock_for_key(lock, query->key) || is_lock_for_key(lock, query->token_login_key);
     if (lock->kind == LOCK_RESOURCE)
         return resource_overlaps(lock->target, query->resource);
     return lock_names_principal(lock, query->subject) || lock_names_principal(lock, query->spiffe_id) ||

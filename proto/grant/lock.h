@@ -66,7 +66,7 @@ static inline bool lock_holds(const struct lock *lock, int64_t now_ms)
 /* Returns true if the lock denies the query at cluster time `now_ms`:
  * - A subject lock denies all of the person's names, whether the name is the subject, the SPIFFE ID that the client
  *   presented, or the requester who may hold the grant's token.
- * - A login lock denies the key of the terminated login.
+ * - A login lock denies the key of the terminated login, and the tokens that the login obtained.
  * - A resource lock denies every resource that overlaps its target.
  * - A point lock denies no query, because the point's instance is terminated instead. */
 bool lock_denies(const struct lock *lock, const struct grant_query *query, int64_t now_ms);

@@ -15,6 +15,7 @@
 #include "store/changes/objects.h"
 #include "store/enforcement/apply_points.h"
 #include "store/grants/bulk_revocations.h"
+#include "store/grants/token_index.h"
 #include "store/policy/role_expiry.h"
 #include "store/tasks/tasks.h"
 
@@ -99,6 +100,8 @@ static lapse_result begin_new_epoch(struct apply *apply)
         roles_set(&store->roles, command->begin_epoch.recovery_operator,
                   roles_bound(&store->roles, command->begin_epoch.recovery_operator) | ROLE_OPERATOR,
                   roles_scope(&store->roles, command->begin_epoch.recovery_operator), &store->sum);
+    /* The logins of earlier epochs are invalid, so their tokens are too, even if the grants are kept. */
+    tokens_expire_logins(store, apply->now_ms);
     put_start(apply, STORE_EVENT_EPOCH_STARTED, &start);
     apply->outcome->revision = store->revision;
     if (command->begin_epoch.recovery_operator.len > 0)

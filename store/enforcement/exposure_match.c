@@ -217,11 +217,13 @@ static bool selects_caller(const struct selection *selection, const struct unver
 {
     const struct selector *selector = &selection->selector;
     const bool is_caller = has_name(selection, session->subject) || has_name(selection, session->presenter);
+    const bool may_hold_token = is_caller || has_name(selection, session->requester);
+    if (selector->kind == SELECT_LOGOUT && selector->login.len > 0)
+        return slice_equal(selector->login, session->login_key) ||
+               slice_equal(selector->login, session->token_login_key);
     if (selector->kind == SELECT_LOGOUT)
-        return selector->login.len > 0 ? slice_equal(selector->login, session->login_key)
-                                       : is_caller && session->login_key.len > 0;
-    return (selector->kind == SELECT_SUBJECT_LOCK || selects_person(selector)) &&
-           (is_caller || has_name(selection, session->requester));
+        return (is_caller && session->login_key.len > 0) || (may_hold_token && session->token_login_key.len > 0);
+    return (selector->kind == SELECT_SUBJECT_LOCK || selects_person(selector)) && may_hold_token;
 }
 
 /* Returns true if the command would end a session that was opened with the grant in `slot`. */

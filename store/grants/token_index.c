@@ -4,6 +4,7 @@
 
 #include "proto/grant/hash.h"
 #include "proto/grant/token.h"
+#include "store/lookup/lock_lookup.h"
 
 struct entry {
     uint32_t next; /* Link in the hash chain. */
@@ -83,6 +84,24 @@ uint32_t tokens_find(const struct store *store, struct slice sha256)
 {
     uint32_t item = find_entry(store, sha256);
     return item == 0 ? 0 : entry_at(store->tokens, item)->slot;
+}
+
+bool tokens_has_login_ended(const struct store *store, uint32_t slot, int64_t now_ms)
+{
+    struct grant grant;
+    extra_approvals_read_token(extra_approvals_find(store, slot), &grant);
+    return grant.token_until_ms != 0 &&
+           (now_ms >= grant.token_until_ms || locks_of_login(store, grant.token_login_key, now_ms) != NULL);
+}
+
+void tokens_expire_logins(struct store *store, int64_t now_ms)
+{
+    struct grant grant;
+    for (uint32_t slot = slot_next_live(store, 1); slot != 0; slot = slot_next_live(store, slot + 1)) {
+        extra_approvals_read_token(extra_approvals_find(store, slot), &grant);
+        if (grant.token_until_ms > now_ms)
+            extra_approvals_set_token(store, slot, grant.token_sha256, grant.token_login_key, now_ms);
+    }
 }
 
 void tokens_add(struct store *store, uint32_t slot)

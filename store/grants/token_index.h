@@ -10,6 +10,10 @@ void tokens_free(struct store *store);
 size_t tokens_bytes(const struct store *store);
 /* Returns the slot of the grant whose token has this hash, or 0. */
 uint32_t tokens_find(const struct store *store, struct slice sha256);
+/* Returns true if a login obtained the token of the grant in `slot`, and has expired or been terminated. */
+bool tokens_has_login_ended(const struct store *store, uint32_t slot, int64_t now_ms);
+/* Invalidates all tokens that logins have obtained. Emits no events, so call it only when a new epoch starts. */
+void tokens_expire_logins(struct store *store, int64_t now_ms);
 /* Adds the grant in `slot`, which must have a token. */
 void tokens_add(struct store *store, uint32_t slot);
 /* Removes the grant in `slot`, if it has a token, before the grant reaches a final state. */

@@ -98,6 +98,7 @@ bool locks_deny(const struct store *store, const struct grant_query *query, int6
            locks_of_principal(store, query->spiffe_id, now_ms) != NULL ||
            locks_of_principal(store, query->requester, now_ms) != NULL ||
            locks_of_login(store, query->key, now_ms) != NULL ||
+           locks_of_login(store, query->token_login_key, now_ms) != NULL ||
            locks_of_resource(store, query->resource, now_ms) != NULL;
 }
 

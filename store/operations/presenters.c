@@ -59,6 +59,9 @@ static lapse_result switch_to_presenter(struct apply *apply, struct command *as)
         !slice_equal(store_string(store, store_record(store, slot)->subject), as->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the token does not belong to an active grant of the subject; present a valid token");
+    if (tokens_has_login_ended(store, slot, apply->now_ms))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "the login that obtained the token has expired or was terminated; present a valid token");
     apply->token_slot = slot;
     return locks_permit(apply, store_string(store, store_record(store, slot)->requester), (struct slice){0});
 }

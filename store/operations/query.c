@@ -319,12 +319,16 @@ static enum grant_verdict check_token(const struct store *store, const struct gr
     if (filter.subject.len == 0)
         filter.subject = store_string(store, store_record(store, slot)->subject);
     filter.requester = store_string(store, store_record(store, slot)->requester);
+    struct grant token;
+    extra_approvals_read_token(extra_approvals_find(store, slot), &token);
+    filter.token_login_key = token.token_login_key;
     if (locks_deny(store, &filter, now_ms))
         return GRANT_LOCKED;
     search.verdict = evaluate_grant(&search, slot);
     read_found(&search, grant);
     *found = true;
-    return search.verdict;
+    const bool is_expired = now_ms >= token_deadline_ms(grant->deadline_ms, grant->token_until_ms);
+    return search.verdict == GRANT_ALLOWS && is_expired ? GRANT_PAST_DEADLINE : search.verdict;
 }
 
 enum grant_verdict store_check(const struct store *store, const struct grant_query *query, int64_t now_ms,

@@ -90,11 +90,19 @@ static const char *check_steps(const struct grant *grant)
     return good ? NULL : "a grant has an inconsistent history";
 }
 
+static bool has_valid_token(const struct grant *grant)
+{
+    if (grant->token_until_ms == 0)
+        return grant->token_login_key.len == 0 &&
+               (grant->token_sha256.len == 0 || grant->token_sha256.len == TOKEN_HASH_BYTES);
+    return grant->token_until_ms > 0 && grant->token_until_ms <= LIMIT_TIME_MS_MAX + LIMIT_LOGIN_MS_MAX &&
+           grant->token_login_key.len == LOGIN_KEY_BYTES && grant->token_sha256.len == TOKEN_HASH_BYTES;
+}
+
 const char *snapshot_grant_decode(struct slice bytes, struct grant *grant)
 {
     memset(grant, 0, sizeof *grant);
-    if (!disk_grant_read(bytes, grant) || grant_id_is_zero(grant->id) || grant->state == 0 ||
-        (grant->token_sha256.len > 0 && grant->token_sha256.len != TOKEN_HASH_BYTES))
+    if (!disk_grant_read(bytes, grant) || grant_id_is_zero(grant->id) || grant->state == 0 || !has_valid_token(grant))
         return "invalid grant";
     const char *why = check_strings(grant);
     if (why == NULL)
@@ -135,7 +143,7 @@ void snapshot_grant_insert(struct store *store, const struct grant *grant)
         approvals_add(store, slot, &grant->approvals[i], only);
     digest_add(&store->sum, digest_grant_numbers(store_record(store, slot)));
     if (grant->token_sha256.len > 0)
-        extra_approvals_set_token(store, slot, grant->token_sha256);
+        extra_approvals_set_token(store, slot, grant->token_sha256, grant->token_login_key, grant->token_until_ms);
 }
 
 /* A request or an approval, with its revision. The indexes and the parent index must be rebuilt in their original

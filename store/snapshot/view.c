@@ -247,8 +247,7 @@ static void put_grant(struct wire_writer *writer, const struct store_view *view,
     grant.approved_revision = u48_get(record->approved_revision);
     grant.activated_revision = u48_get(record->activated_revision);
     grant.revision = u48_get(record->revision);
-    bool has_token = extra != NULL && extra->has_token;
-    grant.token_sha256 = has_token ? slice_of(extra->token, sizeof extra->token) : (struct slice){0};
+    extra_approvals_read_token(extra, &grant);
     size_t mark = wire_begin(writer, DISK_SNAPSHOT_GRANTS);
     disk_grant_write_begin(writer, &grant);
     put_terms(writer, record, chunks);

@@ -89,6 +89,10 @@ static struct store_digest digest_extra_approvals(const struct store *store, con
     }
     if (extra->has_token)
         digest_put(&message, extra->token, sizeof extra->token);
+    if (u48_get(extra->token_until_ms) != 0) {
+        digest_put(&message, extra->token_login_key, sizeof extra->token_login_key);
+        digest_put(&message, &extra->token_until_ms, sizeof extra->token_until_ms);
+    }
     return digest_of_message(DIGEST_EXTRA_APPROVALS, &message);
 }
 
@@ -200,14 +204,27 @@ uint64_t approved_at(const struct store *store, uint32_t slot, string_id approve
 
 /* --- Tokens ------------------------------------------------------------------------------------------------------- */
 
-void extra_approvals_set_token(struct store *store, uint32_t slot, struct slice sha256)
+void extra_approvals_set_token(struct store *store, uint32_t slot, struct slice sha256, struct slice login_key,
+                               int64_t until_ms)
 {
-    CHECK(sha256.len == TOKEN_HASH_BYTES);
+    CHECK(sha256.len == TOKEN_HASH_BYTES && login_key.len == (until_ms == 0 ? 0 : LOGIN_KEY_BYTES));
     struct extra_approvals *extra = begin_edit(store, slot);
-    CHECK(!extra->has_token);
     extra->has_token = true;
-    memcpy(extra->token, sha256.data, sizeof extra->token);
+    /* The slices may point into this entry. */
+    memmove(extra->token, sha256.data, sha256.len);
+    if (login_key.len > 0)
+        memmove(extra->token_login_key, login_key.data, login_key.len);
+    extra->token_until_ms = u48_of((uint64_t)until_ms);
     end_edit(store, extra);
+}
+
+void extra_approvals_read_token(const struct extra_approvals *extra, struct grant *grant)
+{
+    const bool has_token = extra != NULL && extra->has_token;
+    grant->token_sha256 = has_token ? slice_of(extra->token, sizeof extra->token) : (struct slice){0};
+    grant->token_until_ms = has_token ? (int64_t)u48_get(extra->token_until_ms) : 0;
+    grant->token_login_key =
+        grant->token_until_ms != 0 ? slice_of(extra->token_login_key, LOGIN_KEY_BYTES) : (struct slice){0};
 }
 
 struct slice extra_approvals_token(const struct store *store, uint32_t slot)

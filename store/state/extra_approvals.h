@@ -37,6 +37,8 @@ struct extra_approvals {
     uint8_t unused;
     struct approval more[LIMIT_APPROVALS - 1];
     uint8_t token[TOKEN_HASH_BYTES];
+    uint8_t token_login_key[LOGIN_KEY_BYTES];
+    struct u48 token_until_ms; /* 0 if no login obtained the token. `token_login_key` is then unused. */
     struct list_node nodes[LIMIT_APPROVALS - 1]; /* Links in the approvers' lists; derived, and written in place. */
 };
 
@@ -68,8 +70,12 @@ uint32_t approval_by(const struct store *store, uint32_t slot, string_id approve
 /* Returns the revision at which this approver approved the grant, or 0. */
 uint64_t approved_at(const struct store *store, uint32_t slot, string_id approver);
 
-/* Stores the token's hash, which has 32 bytes. The grant must not have a token yet. */
-void extra_approvals_set_token(struct store *store, uint32_t slot, struct slice sha256);
+/* Stores the token's hash, which has 32 bytes, and the key and expiry of the login that obtained the token. Without a
+ * login, `login_key` is empty and `until_ms` is 0. */
+void extra_approvals_set_token(struct store *store, uint32_t slot, struct slice sha256, struct slice login_key,
+                               int64_t until_ms);
+/* Sets the grant's token_sha256, token_login_key and token_until_ms. `extra` is the grant's entry, or NULL. */
+void extra_approvals_read_token(const struct extra_approvals *extra, struct grant *grant);
 /* Returns the token's hash (32 bytes), or an empty slice. */
 struct slice extra_approvals_token(const struct store *store, uint32_t slot);
 

@@ -77,6 +77,5 @@ void record_read(const struct record *record, const struct extra_approvals *extr
     grant->pending_until_ms = pending_until_ms(grant, grant->requested_ms);
     read_approvals(record, extra, chunks, grant);
     read_steps(record, grant);
-    bool has_token = extra != NULL && extra->has_token;
-    grant->token_sha256 = has_token ? slice_of(extra->token, sizeof extra->token) : (struct slice){0};
+    extra_approvals_read_token(extra, grant);
 }

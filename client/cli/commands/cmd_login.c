@@ -159,7 +159,7 @@ EXAMPLES(logout_examples) = {
     {"invalidate all logins of an issuer that has reached its login limit", "lapse logout --issuer kubernetes --reason \"made-up service accounts\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_logout = {
     "logout", "[PRINCIPAL]", 0, 1, "invalidate logins immediately, on all machines",
-    "Invalidates your own logins. Operators can also log out other users. The keys of those logins are rejected from then on, and their connections are closed. Grants and their tokens remain valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`. A logout has no effect on access that uses no certificate, such as sudo and ssh.",
+    "Invalidates your own logins. Operators can also log out other users. The keys of those logins and the tokens that they obtained are rejected from then on, and their connections are closed. Grants remain valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`. A logout has no effect on access that uses no certificate, such as sudo and ssh.",
     logout_flags, logout_examples, cmd_logout, true};
 
 EXAMPLES(logins_examples) = {

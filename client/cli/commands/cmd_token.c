@@ -11,6 +11,7 @@
 
 #include "client/cli/output.h"
 #include "client/lib/api.h"
+#include "proto/grant/grant.h"
 
 static int print_token(struct cli *cli, const struct lapse_mutation *done, const char *token)
 {
@@ -18,7 +19,8 @@ static int print_token(struct cli *cli, const struct lapse_mutation *done, const
         json_t *json = json_object();
         json_object_set_new(json, "grant_id", json_string(done->grant.id));
         json_object_set_new(json, "token", json_string(token));
-        json_object_set_new(json, "deadline_ms", json_integer(done->grant.deadline_ms));
+        json_object_set_new(json, "deadline_ms",
+                            json_integer(token_deadline_ms(done->grant.deadline_ms, done->grant.token_until_ms)));
         json_object_set_new(json, "revision", json_integer((json_int_t)done->revision));
         output_json_line(cli->out, json);
     } else {
@@ -88,6 +90,6 @@ EXAMPLES(token_examples) = {
     {"store a token in a shell variable", "TOKEN=$(lapse token $GRANT)", DEV, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_token = {
     "token", GRANT_ID, 1, 1, "create the bearer token of your active grant",
-    "Anyone who presents the token acts as the grant's subject, within the grant's binding, use limit and deadline. The token is generated on this machine and printed once. The cluster stores only its SHA-256 hash. A grant has at most one token, which becomes invalid when the grant ends.",
+    "Anyone who presents the token acts as the grant's subject, within the grant's binding, use limit and deadline. The token is generated on this machine and printed once. The cluster stores only its SHA-256 hash. A grant has at most one token, which becomes invalid when the grant ends. If you use a login, the token also becomes invalid when you log out or the login expires, and you can then create another one.",
     token_flags, token_examples, cmd_token, true};
 /* clang-format on */

@@ -149,6 +149,17 @@ static bool is_without_grant(void *arg, const struct lapse_guard_session *sessio
     return tie != NULL || is_missing(arg, session->group->grant);
 }
 
+/* Returns true if the session's token was replaced or invalidated while the guard was disconnected. */
+static bool has_invalid_token(void *arg, const struct lapse_guard_session *session)
+{
+    struct lapse_guard *guard = arg;
+    struct grant_query query = session->query;
+    if (query.token_login_key.len == 0)
+        return false;
+    const struct guard_entry *entry = guard_cache_find_token(guard->cache, &query, 0).entry;
+    return entry == NULL || entry->deadline_ms < atomic_load(&session->until_ms);
+}
+
 static bool is_locked(void *arg, const struct lapse_guard_session *session)
 {
     const struct lapse_guard *guard = arg;
@@ -229,6 +240,9 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     guard->staging = NULL;
     const struct session_time now = guard_session_time(guard);
     guard_sessions_end_matching(&guard->sessions, is_without_grant, guard, &end, &now);
+    const struct session_end token_end = {
+        .reason = "ENDED", .detail = "the login that obtained the token is no longer valid", .revision = missing_since};
+    guard_sessions_end_matching(&guard->sessions, has_invalid_token, guard, &token_end, &now);
     struct guard_lock_set *old_locks = apply_locks(guard, missing_since, 0, "");
     if (missing_since == 1)
         session_reports_resend_starts(&guard->sessions);

@@ -105,18 +105,20 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
                                strcmp(decided.verdict, "BAD_VALUE") != 0;
     if (decided.permit || adopts_denied) {
         const struct session_time now = guard_session_time(guard);
-        const struct session_terms terms = {.query = &question.query,
-                                            .description = options->description == NULL ? "" : options->description,
-                                            .data = options->data,
-                                            .login_signer = options->query.login_signer,
-                                            .pinned = options->pinned,
-                                            .unrecorded = options->unrecorded || adopts_denied};
+        struct session_terms terms = {.query = &question.query,
+                                      .description = options->description == NULL ? "" : options->description,
+                                      .data = options->data,
+                                      .login_signer = options->query.login_signer,
+                                      .pinned = options->pinned,
+                                      .unrecorded = options->unrecorded || adopts_denied};
         struct session_grant grant = {.id = named};
         if (adopts_denied)
             entry = guard_cache_get(guard->cache, named);
         else
             CHECK(lapse_is_ok(grant_id_parse(slice_str(entry->id), &grant.id)));
-        grant.deadline_ms = entry != NULL ? entry->deadline_ms : now.ms;
+        grant.deadline_ms = entry != NULL ? guard_cache_get(guard->cache, grant.id)->deadline_ms : now.ms;
+        if (entry != NULL && entry->deadline_ms < grant.deadline_ms)
+            terms.token_until_ms = entry->deadline_ms;
         session = guard_sessions_begin(&guard->sessions, &grant, &terms, now.ms);
         if (session == NULL)
             return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,

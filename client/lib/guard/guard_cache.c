@@ -156,7 +156,8 @@ static bool text_size(const struct lapse_grant *grant, size_t *size)
     size_t spiffe = strlen(grant->binding.spiffe_id), certificate = grant->binding.certificate_sha256.len;
     if (subject == 0 || subject > LIMIT_SUBJECT || resource == 0 || resource > LIMIT_RESOURCE ||
         spiffe > LIMIT_PRINCIPAL || strlen(grant->requester) > LIMIT_PRINCIPAL ||
-        (certificate != 0 && certificate != 32) || (grant->token_sha256.len != 0 && grant->token_sha256.len != 32))
+        (certificate != 0 && certificate != 32) || (grant->token_sha256.len != 0 && grant->token_sha256.len != 32) ||
+        (grant->token_login_key.len != 0 && grant->token_login_key.len != LOGIN_KEY_BYTES))
         return false;
     *size = subject + resource + spiffe + certificate;
     return list_size(grant->actions, grant->n_actions, LIMIT_ACTIONS, LIMIT_ACTION, size) &&
@@ -198,6 +199,7 @@ static void fill_strings(struct guard_entry *entry, const struct lapse_grant *gr
     entry->requester_len = (uint16_t)strlen(requester);
     entry->certificate_len = (uint8_t)binding->certificate_sha256.len;
     entry->token_len = (uint8_t)token.len;
+    entry->token_login_len = token.len == 0 ? 0 : (uint8_t)grant->token_login_key.len;
     entry->n_actions = (uint8_t)grant->n_actions;
     entry->n_networks = (uint8_t)binding->n_networks;
     at = put_text(at, grant->subject, entry->subject_len);
@@ -206,17 +208,19 @@ static void fill_strings(struct guard_entry *entry, const struct lapse_grant *gr
     at = put_text(at, binding->certificate_sha256.data, entry->certificate_len);
     at = put_text(at, token.data, token.len);
     at = put_text(at, requester, entry->requester_len);
+    at = put_text(at, grant->token_login_key.data, entry->token_login_len);
     at = put_list(at, grant->actions, grant->n_actions);
     (void)put_list(at, binding->networks, binding->n_networks);
 }
 
-/* Creates an entry. `strings` is the size of its strings without the token and the requester. `token` is empty except
+/* Creates an entry. `strings` is the size of its strings without the token, its requester and its login. `token` is empty except
  * in a token's entry. */
 static struct guard_entry *create_entry(const struct lapse_grant *grant, struct grant_id id, size_t strings,
                                         uint64_t hash, struct lapse_bytes token)
 {
-    size_t size = sizeof(struct guard_entry) + strings + token.len + strlen(requester_of(grant, token)) +
-                  sizeof(struct guard_back);
+    size_t size = sizeof(struct guard_entry) + strings + sizeof(struct guard_back);
+    if (token.len > 0)
+        size += token.len + strlen(requester_of(grant, token)) + grant->token_login_key.len;
     size = (size + GUARD_LINE - 1) / GUARD_LINE * GUARD_LINE;
     CHECK(size / GUARD_LINE <= UINT8_MAX);
     struct guard_entry *entry = aligned_alloc(GUARD_LINE, size);
@@ -254,6 +258,7 @@ static bool entries_new(const struct guard_cache *cache, const struct lapse_gran
         return true;
     created->by_token =
         create_entry(grant, id, size, guard_hash_token(cache->seed, slice_of(token.data, token.len)), token);
+    created->by_token->deadline_ms = token_deadline_ms(grant->deadline_ms, grant->token_until_ms);
     guard_back(created->by_token)->primary = created->entry;
     return true;
 }
@@ -406,8 +411,8 @@ static bool ids_of(const struct lapse_grant *grant, struct grant_id *id, struct 
     return grant_id_compare(*id, *parent) != 0;
 }
 
-/* Replaces an entry so that a check finds either the old or the new one. A grant's key never changes, although it can
- * gain a token. If a node changes the key anyway, the entry moves to its new bucket. Either entry may be NULL. */
+/* Replaces an entry so that a check finds either the old or the new one. A grant's key never changes, but its token can
+ * be set or replaced. An entry with a new key moves to its new bucket. Either entry may be NULL. */
 static void swap_entry(struct guard_cache *cache, struct guard_entry *old, struct guard_entry *entry)
 {
     struct guard_table *table = table_of(cache);

@@ -44,7 +44,7 @@ struct guard_use_cell {
  * An entry has two links, so that it can be in the old and the new table while the table grows. */
 struct guard_entry {
     _Atomic(struct guard_entry *) next[2];
-    int64_t deadline_ms;
+    int64_t deadline_ms; /* In a token's entry, the token's deadline, which may precede the grant's. */
     int64_t not_before_ms;
     struct guard_use_cell use;
     uint32_t tag; /* Upper half of the hash. */
@@ -55,7 +55,7 @@ struct guard_entry {
     _Atomic(uint16_t) busy;
     /* The entry is in a list of entries whose use counts are waiting to be collected (guard_tally.h). */
     _Atomic(bool) is_listed;
-    uint8_t certificate_len, token_len, n_actions, n_networks;
+    uint8_t certificate_len, token_len, token_login_len, n_actions, n_networks;
     uint8_t lines; /* Size in units of 64 bytes, including struct guard_back. */
     char id[GRANT_ID_TEXT_SIZE];
     uint8_t text[];

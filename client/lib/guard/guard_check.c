@@ -180,7 +180,7 @@ const struct guard_entry *guard_decide(const struct guard_view *view, const stru
     return match.entry;
 }
 
-/* Returns the entry of `grant`, or NULL if it is not cached or the query's token belongs to another grant. */
+/* Returns the entry of `grant`, or of its token if the query has one. Returns NULL if the grant is not cached or the token belongs to another grant. */
 static const struct guard_entry *find_named(const struct guard_view *view, struct grant_query *canonical,
                                             int64_t time_ms, struct grant_id grant)
 {
@@ -188,7 +188,7 @@ static const struct guard_entry *find_named(const struct guard_view *view, struc
     if (entry == NULL || canonical->token_sha256.len == 0)
         return entry;
     struct guard_match match = guard_cache_find_token(view->cache, canonical, time_ms);
-    return match.entry != NULL && strcmp(match.entry->id, entry->id) == 0 ? entry : NULL;
+    return match.entry != NULL && strcmp(match.entry->id, entry->id) == 0 ? match.entry : NULL;
 }
 
 /* The remaining uses are ignored, because the caller has already consumed a use. */

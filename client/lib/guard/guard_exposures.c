@@ -57,6 +57,7 @@ static bool is_duplicate(const struct guard_exposures *exposures, const struct u
             slice_equal(other.grants, session->grants) && slice_equal(other.subject, session->subject) &&
             slice_equal(other.resource, session->resource) && slice_equal(other.presenter, session->presenter) &&
             slice_equal(other.requester, session->requester) && slice_equal(other.login_key, session->login_key) &&
+            slice_equal(other.token_login_key, session->token_login_key) &&
             slice_equal(other.description, session->description))
             return true;
     }

@@ -56,7 +56,7 @@ static void grant_of(const struct guard_entry *entry, struct grant *grant)
     grant->binding.spiffe_id = slice_of(at, entry->spiffe_len);
     at += entry->spiffe_len;
     grant->binding.certificate_sha256 = slice_of(at, entry->certificate_len);
-    at += entry->certificate_len + entry->token_len + entry->requester_len;
+    at += entry->certificate_len + entry->token_len + entry->requester_len + entry->token_login_len;
     grant->n_actions = entry->n_actions;
     at = read_strings(at, entry->n_actions, grant->actions);
     grant->binding.n_networks = entry->n_networks;
@@ -183,6 +183,7 @@ struct guard_match guard_cache_find_token(const struct guard_cache *cache, struc
     if (query->subject.len == 0)
         query->subject = guard_entry_subject(match.entry);
     query->requester = slice_of(token_of(match.entry).data + match.entry->token_len, match.entry->requester_len);
+    query->token_login_key = slice_of(query->requester.data + query->requester.len, match.entry->token_login_len);
     match.verdict = guard_entry_allows(match.entry, query, now_ms);
     return match;
 }

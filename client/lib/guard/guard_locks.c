@@ -255,12 +255,18 @@ static bool denied_at(const struct guard_lock_set *set, uint64_t hash, const str
     return false;
 }
 
+static bool denied_by_login(const struct guard_lock_set *set, struct slice key, const struct grant_query *query)
+{
+    char hex[2 * LOGIN_KEY_BYTES + 1];
+    if (key.len != LOGIN_KEY_BYTES)
+        return false;
+    slice_to_hex(key, hex);
+    return denied_at(set, hash_principal(slice_str(hex)), query);
+}
+
 static bool denied_by_name(const struct guard_lock_set *set, const struct grant_query *query)
 {
-    char key[2 * LOGIN_KEY_BYTES + 1] = "";
-    if (query->key.len == LOGIN_KEY_BYTES)
-        slice_to_hex(query->key, key);
-    return (*key != '\0' && denied_at(set, hash_principal(slice_str(key)), query)) ||
+    return denied_by_login(set, query->key, query) || denied_by_login(set, query->token_login_key, query) ||
            (query->subject.len > 0 && denied_at(set, hash_principal(query->subject), query)) ||
            (query->spiffe_id.len > 0 && denied_at(set, hash_principal(query->spiffe_id), query)) ||
            (query->requester.len > 0 && denied_at(set, hash_principal(query->requester), query));

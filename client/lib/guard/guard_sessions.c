@@ -92,6 +92,13 @@ static int64_t next_warning_ms(const struct guard_sessions *sessions, int64_t en
     return INT64_MAX;
 }
 
+/* Sets the time of the session's next check, which is its next warning before `end_ms` or the expiry of its token. */
+static void schedule_check(const struct guard_sessions *sessions, struct lapse_guard_session *session, int64_t end_ms,
+                           int64_t time_ms)
+{
+    session->warn_ms = token_deadline_ms(next_warning_ms(sessions, end_ms, time_ms), session->token_until_ms);
+}
+
 int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
                                         const struct lapse_guard_session *session)
 {
@@ -99,7 +106,7 @@ int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
     for (int i = 0; i < FOLLOWERS_MAX && !session->pinned; i++)
         if (!sessions->options.find(sessions->options.arg, &session->query, grant.deadline_ms, &grant))
             break;
-    return grant.deadline_ms;
+    return token_deadline_ms(grant.deadline_ms, session->token_until_ms);
 }
 
 static void warn_group(struct guard_sessions *sessions, struct session_group *group, int64_t time_ms)
@@ -109,14 +116,15 @@ static void warn_group(struct guard_sessions *sessions, struct session_group *gr
     for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = TAILQ_NEXT(session, in_group)) {
         if (session->phase == SESSION_OPEN && session->warn_ms <= time_ms) {
             session->end_ms = guard_sessions_last_deadline_ms(sessions, session);
-            session->warn_ms = next_warning_ms(sessions, session->end_ms, time_ms);
+            schedule_check(sessions, session, session->end_ms, time_ms);
             if (session->end_ms - time_ms <= warnings_ms[0])
                 queue_callback(sessions, session, SESSION_CALL_WARN);
         }
         if (session->phase == SESSION_OPEN && session->warn_ms < due_ms)
             due_ms = session->warn_ms;
     }
-    session_group_set_due(sessions, group, due_ms);
+    if (group->n_open > 0)
+        session_group_set_due(sessions, group, due_ms);
 }
 
 /* --- Termination -------------------------------------------------------------------------------------------------- */
@@ -181,6 +189,7 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
         .presenter = query->spiffe_id,
         .requester = query->requester,
         .login_key = query->key.len == LOGIN_KEY_BYTES ? query->key : (struct slice){0},
+        .token_login_key = query->token_login_key,
         .description = slice_str(session->description),
         .reason = slice_str(session->failure != NULL ? session->failure : "the session was not terminated in time"),
         .since_ms = session->ending_ms,
@@ -300,15 +309,30 @@ void guard_sessions_end_all(struct guard_sessions *sessions, const struct sessio
         end_group(sessions, sessions->heap[1], end, now);
 }
 
+/* Terminates the group's sessions whose token has expired before the grant. */
+static void end_expired_tokens(struct guard_sessions *sessions, struct session_group *group,
+                               const struct session_time *now)
+{
+    const struct session_end end = {.reason = "EXPIRED", .detail = "the login that obtained the token has expired"};
+    struct lapse_guard_session *session;
+    TAILQ_FOREACH (session, &group->sessions, in_group)
+        if (session->token_until_ms != 0 && session->token_until_ms <= now->ms) {
+            session->warn_ms = INT64_MAX;
+            end_session(sessions, session, &end, group->grant, now);
+        }
+}
+
 void guard_sessions_end_due(struct guard_sessions *sessions, const struct session_time *now)
 {
     const struct session_end end = {.reason = "EXPIRED", .detail = "", .moves = true};
     while (sessions->heap_n > 0 && sessions->heap[1]->due_ms <= now->ms) {
         struct session_group *group = sessions->heap[1];
-        if (group->deadline_ms <= now->ms)
+        if (group->deadline_ms <= now->ms) {
             end_group(sessions, group, &end, now);
-        else
+        } else {
+            end_expired_tokens(sessions, group, now);
             warn_group(sessions, group, now->ms);
+        }
     }
 }
 
@@ -345,7 +369,7 @@ static size_t strings_size(const struct session_terms *terms)
     const struct grant_query *query = terms->query;
     return strlen(terms->description) + 1 + query->subject.len + query->resource.len + query->action.len +
            query->spiffe_id.len + query->certificate_sha256.len + query->address.len + query->token_sha256.len +
-           query->key.len + query->requester.len;
+           query->key.len + query->requester.len + query->token_login_key.len;
 }
 
 static struct slice copy_string(char **at, struct slice text)
@@ -369,7 +393,8 @@ static void copy_strings(struct lapse_guard_session *session, const struct sessi
                                           .address = copy_string(&at, query->address),
                                           .token_sha256 = copy_string(&at, query->token_sha256),
                                           .key = copy_string(&at, query->key),
-                                          .requester = copy_string(&at, query->requester)};
+                                          .requester = copy_string(&at, query->requester),
+                                          .token_login_key = copy_string(&at, query->token_login_key)};
     session->description = strcpy(at, terms->description);
 }
 
@@ -388,9 +413,11 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     session->login_signer = terms->login_signer;
     session->started_ms = time_ms;
     session->unrecorded = terms->unrecorded;
-    session->warn_ms = next_warning_ms(sessions, grant->deadline_ms, time_ms);
+    session->token_until_ms = terms->token_until_ms;
+    const int64_t until_ms = token_deadline_ms(grant->deadline_ms, terms->token_until_ms);
+    schedule_check(sessions, session, until_ms, time_ms);
     SLIST_INIT(&session->ties);
-    atomic_init(&session->until_ms, grant->deadline_ms);
+    atomic_init(&session->until_ms, until_ms);
     session_group_enter(sessions, grant, session);
     sessions->n++;
     sessions->n_recorded += !session->unrecorded;
@@ -428,7 +455,8 @@ static bool is_represented(struct lapse_guard_session *session)
     TAILQ_FOREACH (other, &session->group->sessions, in_group) {
         const struct grant_query *query = &other->query;
         if (other == session || !other->is_abandoned || !slice_equal(query->key, own->key) ||
-            !slice_equal(query->spiffe_id, own->spiffe_id) || !slice_equal(query->requester, own->requester))
+            !slice_equal(query->spiffe_id, own->spiffe_id) || !slice_equal(query->requester, own->requester) ||
+            !slice_equal(query->token_login_key, own->token_login_key))
             continue;
         /* A session may have no resource, which resource_covers() never matches. */
         const bool is_covered = slice_equal(query->resource, own->resource) ||
@@ -462,7 +490,7 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
         cancel_callbacks(sessions, session);
         session->data = NULL;
         session->pinned = session->unrecorded = true;
-        session->warn_ms = INT64_MAX;
+        session->warn_ms = token_deadline_ms(INT64_MAX, session->token_until_ms);
         return;
     }
     free_session(sessions, session);

@@ -89,9 +89,10 @@ struct lapse_guard_session {
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
     SLIST_HEAD(, session_tie) ties;
-    int64_t started_ms; /* Cluster time at which the session started under its current grant. */
-    int64_t warn_ms;    /* Cluster time of the next check for a warning; INT64_MAX if there is none. */
-    int64_t end_ms;     /* The termination time that a warning announces. */
+    int64_t started_ms;     /* Cluster time at which the session started under its current grant. */
+    int64_t warn_ms;        /* Cluster time of the next check for a warning; INT64_MAX if there is none. */
+    int64_t token_until_ms; /* As in struct session_terms. `warn_ms` is never later. */
+    int64_t end_ms;         /* The termination time that a warning announces. */
     enum session_phase phase;
     struct grant_id ended_grant; /* Once the session is ENDING, the grant that caused the termination. */
     const char *reason;
@@ -168,6 +169,7 @@ void guard_sessions_init(struct guard_sessions *sessions, const struct session_o
 void guard_sessions_free(struct guard_sessions *sessions);
 
 struct session_terms {
+    int64_t token_until_ms;          /* The deadline of the session's token if it precedes the grant's, otherwise 0. */
     const struct grant_query *query; /* The query that admitted the session; the session keeps a copy. */
     const char *description;         /* The description for the audit log; the session keeps a copy. */
     void *data;

@@ -32,6 +32,8 @@ struct wanted {
     struct grant_id grant;
     int64_t deadline_ms;
     char requester[LIMIT_PRINCIPAL + 1]; /* The principal that requested a token's grant, as in struct grant_query. */
+    uint8_t token_login_key[LOGIN_KEY_BYTES];
+    size_t token_login_len;
 };
 
 static void permit_use(const struct guard_view *view, int64_t deadline_ms, int64_t now_us,
@@ -63,6 +65,9 @@ static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_q
         wanted->deadline_ms = entry->deadline_ms;
         CHECK(slice_to_cstr(question.query.requester, wanted->requester, sizeof wanted->requester));
         CHECK(lapse_is_ok(grant_id_parse(slice_str(entry->id), &wanted->grant)));
+        wanted->token_login_len = question.query.token_login_key.len;
+        if (wanted->token_login_len > 0)
+            memcpy(wanted->token_login_key, question.query.token_login_key.data, wanted->token_login_len);
     }
     guard_read_end();
     return !counted;
@@ -81,6 +86,7 @@ static void decide_after(struct lapse_guard *guard, const struct guard_use *use,
     if (question.query.subject.len == 0)
         question.query.subject = slice_str(decision->subject);
     question.query.requester = slice_str(wanted->requester);
+    question.query.token_login_key = slice_of(wanted->token_login_key, wanted->token_login_len);
     decision->epoch = view->state.epoch;
     decision->revision = view->state.revision;
     decision->staleness_ms = guard_state_staleness_ms(&view->state, now_us);

@@ -108,6 +108,7 @@ static void fill_strings(struct filler *filler, const struct grant *grant, lapse
     PUT_TEXT(filler, grant->rule, out->rule);
     PUT_TEXT(filler, grant->reviewers, out->reviewers);
     put_hash(filler, grant->token_sha256, out->token_sha256.bytes, &out->token_sha256.size);
+    put_hash(filler, grant->token_login_key, out->token_login_key.bytes, &out->token_login_key.size);
 }
 
 /* Copies the numeric members that have the same name in both structs. */
@@ -120,6 +121,7 @@ static void fill_strings(struct filler *filler, const struct grant *grant, lapse
         (to)->needs_manual_approval = (from)->needs_manual_approval;                                                   \
         (to)->delegation_depth = (from)->delegation_depth;                                                             \
         (to)->review_within_ms = (from)->review_within_ms;                                                             \
+        (to)->token_until_ms = (from)->token_until_ms;                                                                 \
         (to)->token_rule = (from)->token_rule;                                                                         \
         (to)->duration_ms = (from)->duration_ms;                                                                       \
         (to)->not_before_ms = (from)->not_before_ms;                                                                   \

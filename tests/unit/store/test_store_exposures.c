@@ -794,6 +794,22 @@ Test(store_exposures, E7_a_logout_does_not_cover_the_sessions_of_another_login)
     points_finish(store);
 }
 
+Test(store_exposures, E7_a_logout_covers_the_sessions_of_the_login_s_tokens)
+{
+    for (int is_named = 0; is_named < 2; is_named++) {
+        struct store *store = store_with_logins();
+        struct unverified_session session = fixture_unverified(1, 1);
+        struct command command = log_out("user:ops", is_named ? NULL : "user:dev1");
+        char name[LOGIN_NAME_SIZE];
+        if (is_named)
+            command.log_out.name = login_name(S("user:dev1"), key(1), name);
+        session.token_login_key = key(1);
+        submit_report(store, 1, 2, &session);
+        expect_eq(apply_and_confirm(store, command), OUTCOME_FAILED);
+        points_finish(store);
+    }
+}
+
 Test(store_exposures, E7_a_person_s_second_logout_covers_the_sessions_that_the_first_did_not_terminate)
 {
     struct store *store = store_with_logins();

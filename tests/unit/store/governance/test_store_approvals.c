@@ -544,7 +544,8 @@ Test(store_approvals, a_view_keeps_the_approvals_of_its_freeze)
     for (uint64_t i = 2; i <= 40; i += 4)
         expect_accepted(approve_grant(store, i, "user:b1"));
     expect_accepted(approve_grant(store, 1, "user:a2"));
-    extra_approvals_set_token(store, slot_find(store, fixture_id(4)), slice_of(hash, sizeof hash));
+    extra_approvals_set_token(store, slot_find(store, fixture_id(4)), slice_of(hash, sizeof hash), (struct slice){0},
+                              0);
     fixture_must(store, fixture_advance(1000), T0 + LIMIT_PENDING_MS_DEFAULT);
     fixture_must(store, fixture_advance(1000), T0 + 2 * LIMIT_PENDING_MS_DEFAULT);
     while (!done)

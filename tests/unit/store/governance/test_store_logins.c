@@ -122,6 +122,99 @@ Test(logins, a_login_and_the_lock_on_its_key_end_together)
     points_finish(store);
 }
 
+/* Returns a command with which user:dev1 sets token `token` on grant 1. `login` is 0 for a caller without a login. */
+static struct command set_token(uint8_t token, uint8_t login)
+{
+    struct command command = fixture_about(COMMAND_SET_TOKEN, 1, "user:dev1");
+    command.set_token.token_sha256 = key(token);
+    command.login = login == 0 ? (struct slice){0} : key(login);
+    return command;
+}
+
+static enum grant_verdict check_token_at(const struct store *store, uint8_t token, int64_t now_ms)
+{
+    struct grant grant;
+    bool found;
+    const struct grant_query query = {
+        .resource = slice_str("db/prod/orders"), .action = slice_str("read"), .token_sha256 = key(token)};
+    return store_check(store, &query, now_ms, &grant, &found);
+}
+
+/* Returns a store in which user:dev1 has grant 1, login 1 that expires after one second, and login 2. */
+static struct store *store_with_two_logins(void)
+{
+    struct store *store = store_with_issuer();
+    struct login brief = login_of("user:dev1", 1, NULL);
+    brief.until_ms = T0 + 1000;
+    fixture_must(store, word_of_issuer(COMMAND_LOG_IN, brief), T0);
+    fixture_must(store, log_in("user:dev1", 2, NULL), T0);
+    points_activate(store, 1);
+    return store;
+}
+
+static struct command log_out_login(uint8_t number)
+{
+    static char name[LOGIN_NAME_SIZE];
+    struct command command = log_out("user:dev1", NULL);
+    command.log_out.name = login_name(slice_str("user:dev1"), key(number), name);
+    return command;
+}
+
+Test(logins, a_token_is_invalid_after_the_logout_of_its_login_and_can_then_be_replaced)
+{
+    struct store *store = store_with_two_logins();
+    fixture_must(store, set_token(7, 1), T0);
+    expect_refused(store, set_token(8, 2), LAPSE_FAILED_PRECONDITION, "already has a token");
+    fixture_must(store, word_of_issuer(COMMAND_RENEW_LOGIN, login_of("user:dev1", 1, NULL)), T0);
+    expect_eq(check_token_at(store, 7, T0), GRANT_ALLOWS);
+    fixture_must(store, log_out_login(1), T0);
+    expect_eq(check_token_at(store, 7, T0), GRANT_LOCKED);
+    expect_eq(check_with(store, 2), GRANT_ALLOWS, "the grant stays active");
+    fixture_apply(store, fixture_advance(100), T0 + 1000);
+    expect_null(store_object_at(store, OBJECT_LOCK, 0));
+    expect_eq(check_token_at(store, 7, T0 + 1000), GRANT_PAST_DEADLINE, "the token must not outlast the lock");
+    fixture_must(store, set_token(8, 2), T0 + 1000);
+    expect_eq(check_token_at(store, 7, T0 + 1000), GRANT_NOT_ACTIVE);
+    expect_eq(check_token_at(store, 8, T0 + 1000), GRANT_ALLOWS);
+    points_finish(store);
+}
+
+Test(logins, a_token_expires_with_its_login_and_survives_the_logout_of_another_login)
+{
+    struct store *store = store_with_two_logins();
+    fixture_must(store, set_token(7, 1), T0);
+    fixture_must(store, log_out_login(2), T0);
+    expect_eq(check_token_at(store, 7, T0 + 999), GRANT_ALLOWS);
+    expect_eq(check_token_at(store, 7, T0 + 1000), GRANT_PAST_DEADLINE);
+    points_finish(store);
+}
+
+Test(logins, a_logout_does_not_affect_a_token_that_a_certificate_obtained)
+{
+    struct store *store = store_with_two_logins();
+    fixture_must(store, set_token(7, 0), T0);
+    fixture_must(store, log_out("user:dev1", "user:dev1"), T0);
+    expect_eq(check_token_at(store, 7, T0 + 1000), GRANT_ALLOWS);
+    points_finish(store);
+}
+
+Test(logins, a_restore_that_keeps_grants_invalidates_the_tokens_of_logins)
+{
+    struct store *store = store_with_two_logins();
+    const uint64_t epoch = (uint64_t)2 << 32;
+    fixture_must(store, set_token(7, 2), T0);
+    fixture_must(store,
+                 (struct command){.type = COMMAND_BEGIN_EPOCH, .begin_epoch = {.epoch = epoch, .keep_grants = true}},
+                 T0 + 1);
+    fixture_must(
+        store,
+        (struct command){.type = COMMAND_OPEN_CLUSTER, .principal = slice_str("user:ops"), .open_cluster.epoch = epoch},
+        T0 + 1);
+    expect_eq(check_with(store, 3), GRANT_ALLOWS);
+    expect_eq(check_token_at(store, 7, T0 + 1), GRANT_PAST_DEADLINE);
+    points_finish(store);
+}
+
 Test(logins, a_name_belongs_to_its_first_account_until_it_is_freed)
 {
     struct store *store = store_with_issuer();

@@ -440,8 +440,8 @@ static void expect_no_restore(enum grant_state state, uint64_t other, const char
     fixture_must(store, fixture_request(2), T0);
     if (state == GRANT_ACTIVE)
         fixture_must(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), T0);
-    extra_approvals_set_token(store, slot_find(store, fixture_id(1)), token_hash(7));
-    extra_approvals_set_token(store, slot_find(store, fixture_id(2)), token_hash(other));
+    extra_approvals_set_token(store, slot_find(store, fixture_id(1)), token_hash(7), (struct slice){0}, 0);
+    extra_approvals_set_token(store, slot_find(store, fixture_id(2)), token_hash(other), (struct slice){0}, 0);
     struct buf bytes = fixture_snapshot(store, 10000);
     struct store *copy = fixture_restore(buf_slice(&bytes), 10000, NULL, &error);
     expect_null(copy);
