@@ -28,19 +28,19 @@ POLICY = {"policy": "agents", "rules": [
 
 
 class Responsible(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.issuer, cls.receiver, cls.cluster = cls.enterClassContext(Issuer()), Receiver(), LoginCluster()
-        cls.addClassCleanup(cls.receiver.close)
-        hooks = cls.cluster.dir / "webhooks.conf"
-        hooks.write_text(f"[chat]\nkind = slack\nurl = {cls.receiver.url}/chat\nconsole = https://console.example.org\n")
-        cls.cluster.settings["webhooks-file"] = str(hooks)
-        cls.enterClassContext(cls.cluster)
-        cls.cluster.apply_issuer(cls.issuer, issuer="ci", person=None, workloads=[RULE])
-        cls.cluster.said("operator", "cluster", "roles", "set", AGENTS + "*", "requester", "--yes")
-        (cls.cluster.dir / "policy.yaml").write_text(json.dumps(POLICY))
-        cls.cluster.said("operator", "policy", "apply", cls.cluster.dir / "policy.yaml")
-        cls.gateway = cls.enterClassContext(Point(cls.cluster, "gateway", scope=["mcp/*"]))
+    def setUp(self):
+        # Each test has its own cluster. A chat message that combines the events of several tests would count some events without describing them.
+        self.issuer, self.receiver, self.cluster = self.enterContext(Issuer()), Receiver(), LoginCluster()
+        self.addCleanup(self.receiver.close)
+        hooks = self.cluster.dir / "webhooks.conf"
+        hooks.write_text(f"[chat]\nkind = slack\nurl = {self.receiver.url}/chat\nconsole = https://console.example.org\n")
+        self.cluster.settings["webhooks-file"] = str(hooks)
+        self.enterContext(self.cluster)
+        self.cluster.apply_issuer(self.issuer, issuer="ci", person=None, workloads=[RULE])
+        self.cluster.said("operator", "cluster", "roles", "set", AGENTS + "*", "requester", "--yes")
+        (self.cluster.dir / "policy.yaml").write_text(json.dumps(POLICY))
+        self.cluster.said("operator", "policy", "apply", self.cluster.dir / "policy.yaml")
+        self.gateway = self.enterContext(Point(self.cluster, "gateway", scope=["mcp/*"]))
 
     def agent(self, name, code=0, **claims):
         agent = Person(self.cluster, name)
