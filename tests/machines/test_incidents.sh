@@ -66,7 +66,7 @@ lapse cluster roles set user:dev1 --remove --profile oncall
 END
 runbook $incidents "An operator's certificate is stolen" | admin
 admin <<'END'
-! lapse cluster roles list | grep intruder
+! lapse cluster roles list | grep intruder || exit 1
 lapse cluster roles list | grep dev1
 until lapse whoami --profile oncall --timeout 2s 2>&1 | grep 'refused the handshake'; do sleep 0.2; done
 END

@@ -22,4 +22,4 @@ mapfile -t missing < <(missing_packages "${wanted[@]}")
 # The version below is the latest that runs on Debian 12's Node.js.
 provider=$build/oidc-provider
 npm_fetch "$build" oidc-provider oidc-provider@8
-LAPSE_BUILD=$build LAPSE_OIDC_PROVIDER=$provider exec /usr/bin/python3 "$root/tests/e2e/login/providers/test_providers.py" "${@/#/Story.}"
+LAPSE_BUILD=$build LAPSE_OIDC_PROVIDER=$provider exec /usr/bin/python3 "$root/tests/e2e/login/providers/test_providers.py" "${@/#/Scenario.}"
