@@ -22,6 +22,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/private_file.h"
 #include "net/pki/pki.h"
 #include "node/config/bootstrap.h"
 #include "node/lapsed_signals.h"
@@ -76,9 +77,10 @@ static lapse_result use_directory(const char *given, char dir[DEV_DIR_SIZE], str
         return lapse_fail(error, LAPSE_UNAVAILABLE, "--dir: cannot create %s: %s", given, strerror(errno));
     if (realpath(given, resolved) == NULL || stat(resolved, &status) != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "--dir: %s: %s", given, strerror(errno));
-    if (!S_ISDIR(status.st_mode) || (status.st_mode & 077) != 0)
+    if (!S_ISDIR(status.st_mode) || !file_is_private(&status))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "--dir: %s must be a directory with mode 0700, because it stores private keys", given);
+                          "--dir: %s must be a directory with mode 0700, because it stores private keys%s", given,
+                          file_group_hint(&status));
     if (!slice_to_cstr(slice_str(resolved), dir, DEV_DIR_SIZE))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--dir: %s is longer than %d bytes", given, DEV_DIR_SIZE - 1);
     return lapse_ok();

@@ -124,7 +124,9 @@ void cli_print_man(FILE *out)
     for (const struct cli_flag *flag = cli_global_flags; flag->name != NULL; flag++)
         if (flag->environment != NULL)
             fprintf(out, ".It Ev %s\nSame as\n.Fl \\-%s .\n", flag->environment, flag->name);
-    fputs(".El\n", out);
+    fputs(".It Ev LAPSE_GROUP_ACCESS\nIf\n.Li yes ,\nkeys and profiles may be accessible to a group of this process.\n"
+          "See\n.Xr lapsed 8 .\n.El\n",
+          out);
     fputs(".Sh FILES\nThese executables must be in the directory of\n.Nm ,\nwhich executes them for the commands of "
           "the same name.\nThey can also be run directly.\n.Bl -item -offset indent -compact\n",
           out);

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/private_file.h"
 #include "base/settings.h"
 #include "base/suggest.h"
 
@@ -142,9 +143,10 @@ static lapse_result check_owner(const char *path, const struct stat *file, struc
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: the file belongs to another user, who could redirect your commands to another cluster",
                           path);
-    if ((file->st_mode & 077) != 0)
+    if (!file_is_private(file))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s: other users can read or change the file; run: chmod 600 %s", path, path);
+                          "%s: other users can read or change the file; run: chmod 600 %s%s", path, path,
+                          file_group_hint(file));
     return lapse_ok();
 }
 

@@ -8,6 +8,7 @@
 
 #include <openssl/pem.h>
 
+#include "base/private_file.h"
 #include "net/tls/limits.h"
 
 static lapse_result read_fd(int fd, const char *path, bool secret, struct buf *out, struct lapse_error *error)
@@ -15,11 +16,13 @@ static lapse_result read_fd(int fd, const char *path, bool secret, struct buf *o
     struct stat status;
     if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is not a file", path);
-    /* A key must not be accessible to other users. Group access is allowed if root owns the file, as with Debian's
-     * ssl-cert group. */
-    if (secret && ((status.st_mode & 0007) != 0 || ((status.st_mode & 0070) != 0 && status.st_uid != 0)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the key %s can be read by others; restrict it with chmod 600",
-                          path);
+    /* A key must not be accessible to other users. Root may share a key with a group, as with Debian's ssl-cert
+     * group. */
+    const bool is_shared_by_root = status.st_uid == 0 && (status.st_mode & S_IRWXO) == 0;
+    if (secret && !file_is_private(&status) && !is_shared_by_root)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the key %s can be read by others; restrict it with chmod 600%s", path,
+                          file_group_hint(&status));
     if (status.st_size < 0 || !lapse_is_ok(buf_reserve(out, (size_t)status.st_size)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is larger than %u bytes", path, LIMIT_TLS_FILE);
     while (out->len < (size_t)status.st_size) {

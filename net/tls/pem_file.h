@@ -8,7 +8,7 @@
 #include "base/bytes.h"
 
 /* Reads a file of at most LIMIT_TLS_FILE bytes into `out`, which the caller frees even on failure. With `secret`, the
- * file must not be accessible to other users, nor to its group unless root owns it. Returns INVALID_ARGUMENT on any
+ * file must satisfy file_is_private, except that root may share its files with any group. Returns INVALID_ARGUMENT on any
  * failure. */
 lapse_result pem_file_read(const char *path, bool secret, struct buf *out, struct lapse_error *error) LAPSE_MUST_USE;
 /* Reads a private key, with the checks for a secret file; the caller frees it. Fails with INVALID_ARGUMENT. */

@@ -13,6 +13,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "base/private_file.h"
 #include "base/wire.h"
 #include "proto/lapse/v1/audit.pb.h"
 
@@ -88,11 +89,11 @@ static lapse_result check_mode(FILE *file, const char *path, struct lapse_error 
     if (fstat(fileno(file), &about) != 0 || !S_ISREG(about.st_mode))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is not a regular file: restore the node's original key",
                           path);
-    if ((about.st_mode & 077) != 0)
+    if (!file_is_private(&about))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s is accessible to other users (mode %03o): run chmod 600 on it. If the key may have been "
-                          "read, move it away so that a new key is generated",
-                          path, (unsigned)about.st_mode & 0777);
+                          "read, move it away so that a new key is generated%s",
+                          path, (unsigned)about.st_mode & 0777, file_group_hint(&about));
     return lapse_ok();
 }
 

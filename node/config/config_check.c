@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/private_file.h"
 #include "node/config/bootstrap.h"
 #include "node/config/host_port.h"
 
@@ -25,9 +26,10 @@ static lapse_result check_file(const char *setting, const char *path, struct lap
 static lapse_result check_key(const char *path, struct lapse_error *error)
 {
     struct stat status;
-    if (stat(path, &status) == 0 && (status.st_mode & (S_IRWXG | S_IRWXO)) != 0)
+    if (stat(path, &status) == 0 && !file_is_private(&status))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "tls.key: %s is accessible to other users; run: chmod 600 %s", path, path);
+                          "tls.key: %s is accessible to other users; run: chmod 600 %s%s", path, path,
+                          file_group_hint(&status));
     return lapse_ok();
 }
 

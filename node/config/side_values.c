@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/private_file.h"
 
 lapse_result setting_duration(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
@@ -30,14 +31,15 @@ lapse_result setting_duration(const struct setting *setting, const char *value, 
 
 lapse_result private_file_open(const char *file, FILE **stream, struct lapse_error *error)
 {
-    struct stat state;
+    struct stat state = {0};
     int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (fd < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s", file);
-    if (fstat(fd, &state) != 0 || !S_ISREG(state.st_mode) || (state.st_mode & 077) != 0) {
+    if (fstat(fd, &state) != 0 || !S_ISREG(state.st_mode) || !file_is_private(&state)) {
         (void)close(fd);
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be a file that other users cannot access (chmod 600)",
-                          file);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "%s must be a file that other users cannot access (chmod 600)%s", file,
+                          file_group_hint(&state));
     }
     *stream = fdopen(fd, "r");
     CHECK(*stream != NULL && setvbuf(*stream, NULL, _IONBF, 0) == 0);

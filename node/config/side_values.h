@@ -15,10 +15,10 @@ lapse_result setting_duration(const struct setting *setting, const char *value, 
 lapse_result setting_ca_file(const struct setting *setting, const char *value, void *config,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Opens a file, which must be accessible only to its owner. Never blocks, even on a pipe. The stream is unbuffered, so
+/* Opens a file, which must satisfy file_is_private. Never blocks, even on a pipe. The stream is unbuffered, so
  * that no copy of a secret remains. */
 lapse_result private_file_open(const char *file, FILE **stream, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads the text of a file that only its owner can access, without trailing newlines. */
+/* Reads the text of a file that satisfies file_is_private, without trailing newlines. */
 lapse_result private_file_read(const char *file, uint8_t *bytes, size_t size, size_t *len,
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* A password callback for PEM_read_* that always fails, so that an encrypted key cannot make the daemon prompt on its

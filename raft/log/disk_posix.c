@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/private_file.h"
 #include "base/thread.h"
 #include "raft/log/disk.h"
 
@@ -263,9 +264,10 @@ static lapse_result check_private(int fd, const char *path, struct lapse_error *
                           "%s belongs to another user; run the command as its owner (runuser -u USER -- lapsed ...), "
                           "or change the owner with chown",
                           path);
-    if ((stat.st_mode & 077) != 0)
+    if (!file_is_private(&stat))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "%s is accessible to other users; restrict it with chmod 0700", path);
+                          "%s is accessible to other users; restrict it with chmod 0700%s", path,
+                          file_group_hint(&stat));
     return lapse_ok();
 }
 
