@@ -45,6 +45,16 @@ int lapsed_serve(const struct lapsed_service *service);
  * start would give. */
 lapse_result lapsed_check(const struct config *config, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Returns whether the directory contains no node's data. Returns false if it is not accessible. */
+bool lapsed_has_no_data(const char *data_dir);
+/* Blocks until another process has created the data directory. Returns false if SIGTERM or SIGINT arrives first. Call
+ * it before any thread is started. */
+bool lapsed_await_data(const struct config *config);
+/* Sets the node ID to that of the data directory, and substitutes it for ${node-id} in the paths of the node's
+ * certificates and keys. Returns FAILED_PRECONDITION if the directory has no data or node.id has another value, and
+ * the errors of log_read_identity. Leaves `config` unchanged on failure. */
+lapse_result lapsed_adopt_node_id(struct config *config, struct lapse_error *error) LAPSE_MUST_USE;
+
 /* Runs `lapsed --dev` in `dir`, or in a new directory if it is NULL. `no_policy` is as for `lapsed init`. `flags` are
  * settings that override the generated ones. */
 int lapsed_dev(const char *dir, bool no_policy, const struct cli_flags *flags);

@@ -1,7 +1,6 @@
 /* `lapsed` without a subcommand: the options that inspect the configuration, and the daemon itself. */
 #include "node/lapsed.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sysexits.h>
@@ -21,6 +20,8 @@ const char lapsed_run_help[] =
     "  --config FILE   read settings from FILE, see lapsed.conf(5)\n"
     "  --check-config  validate the settings and exit\n"
     "  --print-config  print the effective settings as a configuration file and exit\n"
+    "  --await-data    wait until init, join or restore has created the data directory, and use its node ID, which\n"
+    "                  also replaces ${node-id} in the paths of certificates and keys\n"
     "  --dev           generate certificates, a data directory and roles, then run; for development only\n"
     "  --dir DIR       with --dev: store the files in DIR and reuse them on the next start (default: a new directory)\n"
     "  --no-policy     with --dev: create the cluster without the starter policy (see lapsed init --help)\n"
@@ -42,15 +43,9 @@ const char lapsed_run_help[] =
     "environment variables, which override the file.\n"
     "\n";
 
-static const struct cli_flag run_flags[] = {{"config", "FILE", CLI_FILE},
-                                            {"check-config"},
-                                            {"print-config"},
-                                            {"dev"},
-                                            {"dir", "DIR", CLI_DIRECTORY},
-                                            {"no-policy"},
-                                            {"version"},
-                                            {"help"},
-                                            {NULL}};
+static const struct cli_flag run_flags[] = {
+    {"config", "FILE", CLI_FILE},  {"check-config"}, {"print-config"}, {"await-data"}, {"dev"},
+    {"dir", "DIR", CLI_DIRECTORY}, {"no-policy"},    {"version"},      {"help"},       {NULL}};
 
 static lapse_result check_combination(const struct cli_flags *flags, struct lapse_error *error)
 {
@@ -60,6 +55,8 @@ static lapse_result check_combination(const struct cli_flags *flags, struct laps
                           "--dir requires --dev; to set the data directory of a regular node, use --data-dir");
     if (cli_flags_given(flags, "no-policy") && !is_dev)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--no-policy is valid only with --dev or lapsed init");
+    if (is_dev && cli_flags_given(flags, "await-data"))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--dev creates its own data directory; omit --await-data");
     if (is_dev && (cli_flags_given(flags, "config") || cli_flags_given(flags, "check-config") ||
                    cli_flags_given(flags, "print-config")))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -74,14 +71,6 @@ static int print_text(const struct buf *text)
     return written ? EX_OK : EX_IOERR;
 }
 
-/* Returns whether the directory has no node's data. Returns false if it is not accessible. */
-static bool has_no_node(const char *data_dir)
-{
-    char path[CONFIG_PATH_SIZE + sizeof "/identity"];
-    (void)snprintf(path, sizeof path, "%s/identity", data_dir);
-    return access(path, F_OK) != 0 && errno == ENOENT;
-}
-
 static lapse_result load_config(const struct cli_flags *flags, struct config *config, struct lapse_error *error)
 {
     return config_load(config, cli_flags_text(flags, "config"), environ, flags, error);
@@ -91,6 +80,8 @@ static lapse_result reload_config(void *arg, struct config *fresh, struct lapse_
 {
     struct config loaded;
     lapse_result result = load_config(arg, &loaded, error);
+    if (lapse_is_ok(result) && cli_flags_given(arg, "await-data"))
+        result = lapsed_adopt_node_id(&loaded, error);
     if (lapse_is_ok(result))
         result = lapsed_check(&loaded, error);
     if (lapse_is_ok(result))
@@ -107,6 +98,13 @@ static int run_configured(struct cli_flags *flags)
     lapse_result result = load_config(flags, &config, &error);
     if (!lapse_is_ok(result))
         return result.code == LAPSE_INVALID_ARGUMENT ? lapsed_misused(NULL, &error) : lapsed_fail(&error);
+    if (cli_flags_given(flags, "await-data")) {
+        const bool will_serve = !cli_flags_given(flags, "print-config") && !cli_flags_given(flags, "check-config");
+        if (will_serve && !lapsed_await_data(&config))
+            return EX_OK;
+        if (!lapse_is_ok(lapsed_adopt_node_id(&config, &error)))
+            return lapsed_fail(&error);
+    }
     if (cli_flags_given(flags, "print-config")) {
         struct buf text;
         buf_init(&text, 64 * 1024);
@@ -119,7 +117,7 @@ static int run_configured(struct cli_flags *flags)
         if (!lapse_is_ok(lapsed_check(&config, &error)))
             return lapsed_fail(&error);
         puts("the configuration is valid");
-        if (has_no_node(config.data_dir))
+        if (lapsed_has_no_data(config.data_dir))
             printf("%s is still empty: run lapsed init (new cluster) or lapsed join (existing cluster) before starting "
                    "the node\n",
                    config.data_dir);

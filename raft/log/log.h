@@ -89,6 +89,11 @@ void log_check_free_space(struct log *log);
  * leaves all other faults to log_open. Call it before any other file of the directory is read or written. */
 lapse_result log_check_version(struct disk *disk, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Reads the cluster ID and the node ID, without opening the log. Returns DATA_LOSS if the identity file is damaged,
+ * FAILED_PRECONDITION as log_check_version does, or an error of the disk. Leaves `identity` unchanged on failure. */
+lapse_result log_read_identity(struct disk *disk, struct log_identity *identity,
+                               struct lapse_error *error) LAPSE_MUST_USE;
+
 /* Verifies the directory like log_open, but repairs nothing, and reports the first fault. `lapsed verify` uses it
  * offline. */
 lapse_result log_verify(struct disk *disk, struct lapse_error *error) LAPSE_MUST_USE;

@@ -109,26 +109,34 @@ lapse_result log_check_version(struct disk *disk, struct lapse_error *error)
     return result;
 }
 
-static lapse_result read_identity(struct recovery *recovery, struct lapse_error *error)
+lapse_result log_read_identity(struct disk *disk, struct log_identity *identity, struct lapse_error *error)
 {
     uint8_t *bytes = NULL;
     size_t len = 0;
     struct frame frame;
-    if (!recovery->names.identity && (recovery->names.format_tmp || !recovery->names.any))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "the data directory is empty; run lapsed init for a new cluster, or lapsed join");
-    if (!recovery->names.identity)
-        return log_corrupt(error, NAME_IDENTITY, 0, "the file is missing");
-    lapse_result result = file_load(recovery->disk, NAME_IDENTITY, &bytes, &len, error);
+    struct log_identity decoded = {0};
+    lapse_result result = file_load(disk, NAME_IDENTITY, &bytes, &len, error);
     if (!lapse_is_ok(result))
         return result;
     const bool is_intact = frame_parse(slice_of(bytes, len), FRAME_IDENTITY, &frame) && frame.size == len;
     if (is_intact)
         result = log_reject_preview(frame.body, "the data directory", error);
-    if (lapse_is_ok(result) && !(is_intact && identity_decode(frame.body, &recovery->state.identity)))
+    if (lapse_is_ok(result) && !(is_intact && identity_decode(frame.body, &decoded)))
         result = log_corrupt(error, NAME_IDENTITY, 0, "the file is damaged or has a newer format");
+    if (lapse_is_ok(result))
+        *identity = decoded;
     free(bytes);
     return result;
+}
+
+static lapse_result read_identity(struct recovery *recovery, struct lapse_error *error)
+{
+    if (!recovery->names.identity && (recovery->names.format_tmp || !recovery->names.any))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "the data directory is empty; run lapsed init for a new cluster, or lapsed join");
+    if (!recovery->names.identity)
+        return log_corrupt(error, NAME_IDENTITY, 0, "the file is missing");
+    return log_read_identity(recovery->disk, &recovery->state.identity, error);
 }
 
 static lapse_result read_vote(struct recovery *recovery, struct lapse_error *error)

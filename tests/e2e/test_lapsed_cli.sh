@@ -211,6 +211,68 @@ expect 78 'belongs to node 1' "$lapsed" "${conf[@]}" --node-id 2
 expect 78 'node.pem' "$lapsed" "${conf[@]}" --tls-certificate "$dir/node.pem"
 expect 77 'accessible to other users' "$lapsed" "${conf[@]}" --data-dir "$dir/6"
 expect 74 'listen.http' "$lapsed" "${conf[@]:0:6}" --listen-http 192.0.2.1:7402
+
+# --- Group access, as the fsGroup of a Kubernetes pod produces it
+key=$(sed -n 's/^key = //p' "$dir/dev/lapsed.conf")
+# Runs a command until its node serves, and then stops the node. serve COMMAND...
+serve() {
+  : >"$dir/err"
+  "$@" 2>"$dir/err" &
+  pid=$!
+  await_log serving
+  stop_dev TERM
+}
+await_log() {
+  until grep -q "$1" "$dir/err"; do
+    kill -0 "$pid" 2>/dev/null || { cat "$dir/err"; return 1; }
+    sleep 0.05
+  done
+}
+node=(timeout --foreground 60 "$lapsed" "${conf[@]}")
+shared=(env LAPSE_GROUP_ACCESS=yes "${node[@]}")
+for case in "$key 440 78" "$dir/dev/data 2770 77" "$dir/dev/data/audit.key 660 78"; do
+  read -r file mode code <<<"$case"
+  chmod "$mode" "$file"
+  expect "$code" 'set LAPSE_GROUP_ACCESS=yes' "${node[@]}"
+  expect "$code" 'set LAPSE_GROUP_ACCESS=yes' env LAPSE_GROUP_ACCESS=no "${node[@]}"
+  hold "$file may have mode $mode with the setting" serve "${shared[@]}"
+  for permission in r w x; do
+    chmod "o=$permission" "$file"
+    expect "$code" 'accessible to other users' "${shared[@]}"
+  done
+  chmod o= "$file"
+  if [ "$(id -u)" -eq 0 ]; then
+    chgrp 54321 "$file"
+    expect "$code" 'this process is not in its group' "${shared[@]}"
+    hold "$file may belong to a supplementary group" serve setpriv --groups 54321 "${shared[@]}"
+  fi
+  chmod g= "$file"
+done
+
+# --- With --await-data, the data directory determines the node ID.
+sed '/^id = /d' "$dir/dev/lapsed.conf" >"$dir/shared.conf"
+cp "$key" "$dir/node-1.key"
+awaiting=("$lapsed" --config "$dir/shared.conf" "${conf[@]:2}" --await-data --data-dir "$dir/awaited" --tls-key "$dir/node-\${node-id}.key")
+start_awaiting() {
+  : >"$dir/err"
+  timeout --foreground 60 "${awaiting[@]}" 2>"$dir/err" &
+  pid=$!
+  await_log 'waiting for lapsed init'
+}
+expect 78 'is still empty' "${awaiting[@]}" --check-config
+hold 'a node waits for its data' start_awaiting
+hold 'SIGTERM stops the waiting node with 0' stop_dev TERM
+hold 'the node has created nothing' test ! -e "$dir/awaited"
+hold 'a node waits again' start_awaiting
+expect 0 'node 1 of 2' init --node-id 1 --data-dir "$dir/awaited"
+hold 'the node starts after init' await_log serving
+hold 'SIGTERM stops the started node with 0' stop_dev TERM
+expect 0 "key = $dir/node-1.key" "${awaiting[@]}" --print-config
+expect 78 'belongs to node 1' "${awaiting[@]}" --node-id 2
+printf 'XXXX' | dd of="$dir/awaited/identity" bs=1 seek=16 conv=notrunc status=none
+expect 65 'identity' "${awaiting[@]}"
+
+# --- Damaged data
 segment=$(find "$dir/dev/data" -name '*.segment' | sort | head -n 1)
 printf 'XXXX' | dd of="$segment" bs=1 seek=64 conv=notrunc status=none
 expect 65 'DATA_LOSS' "$lapsed" "${conf[@]}"
