@@ -73,6 +73,10 @@ int cli_executable_main(int argc, char **argv, int (*run)(struct cli *cli))
     char name[NAME_SIZE];
     init_run_as_pid_one();
     signal(SIGPIPE, SIG_IGN);
+    if (argc == 2 && strcmp(argv[1], "--version") == 0) {
+        printf("%s %s\n", format_executable_name(cli_commands[0], name), lapse_version());
+        return cli_flush(stdout, CLI_OK);
+    }
     if (argc == 0 || strcmp(basename(argv[0]), format_executable_name(cli_commands[0], name)) != 0)
         return parse_and_run(argc, argv, run);
     char **arguments = insert_command_name(argc, argv, cli_commands[0]);

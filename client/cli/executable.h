@@ -18,7 +18,7 @@ void cli_executable_path(const char *name, char path[PATH_MAX]);
 /* Replaces the process with the executable of `command`. On failure, prints an error and returns an exit code. */
 int cli_execute_command(const struct cli_command *command, char *const *argv);
 /* The main function of an executable, which accepts both `lapse proxy ARGUMENTS` and `lapse-proxy ARGUMENTS`.
- * Returns the exit code. */
+ * `lapse-proxy --version` prints the version. Returns the exit code. */
 int cli_executable_main(int argc, char **argv, int (*run)(struct cli *cli));
 
 #endif

@@ -47,6 +47,12 @@ class Executables(unittest.TestCase):
                     self.assertEqual((direct.returncode, direct.stdout, direct.stderr), (code, through_lapse.stdout, through_lapse.stderr))
         self.assertIn("[proxy]", execute(LAPSE.with_name("lapse-proxy"), "--example").stdout)
 
+    def test_each_executable_prints_its_version(self):
+        version = execute(LAPSE, "version").stdout.removeprefix("lapse ")
+        for command in COMMANDS:
+            result = execute(LAPSE.with_name(f"lapse-{command}"), "--version")
+            self.assertEqual((result.returncode, result.stdout), (0, f"lapse-{command} {version}"))
+
     def test_the_executable_is_found_through_a_link_and_is_named_when_it_is_missing(self):
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
         (directory / "link").symlink_to(LAPSE.resolve())
