@@ -32,7 +32,10 @@ import('pkgconfig').generate(
   name: 'lapse', filebase: 'lapse', version: meson.project_version(),
   description: 'Client of Lapse, the replicated store of just-in-time grants',
   libraries: liblapse,
-  subdirs: 'lapse')
+  # In the build directory (meson-uninstalled/lapse-uninstalled.pc), the headers are in other directories than after installation.
+  extra_cflags: '${header_flags}',
+  unescaped_variables: {'header_flags': '-I${includedir}/lapse'},
+  unescaped_uninstalled_variables: {'header_flags': '-I${srcdir}/client/lib/include -iquote${srcdir}'})
 
 # The PAM module is built without sanitizers, because the programs that load it lack their runtime. Unit tests check its parts with sanitizers.
 pam_sources = files('enforce/pam/arguments.c', 'enforce/pam/ask.c', 'enforce/pam/orphans.c')

@@ -37,6 +37,9 @@ for example in grants revoke watch guard; do
 done
 cc -Wall "$source/docs/examples/revoke.c" $(pkg-config --cflags lapse) "$lib/liblapse.a" \
     $(PKG_CONFIG_SYSROOT_DIR= pkg-config --libs libuv openssl libnghttp2 libxxhash liburcu-bp) -lprotobuf-nanopb -pthread -o "$work/revoke-static"
+# The library is also usable from the build directory.
+cc -Wall -Wextra -Werror "$source/docs/examples/guard.c" -pthread -o "$work/guard-uninstalled" \
+    $(env -u PKG_CONFIG_SYSROOT_DIR PKG_CONFIG_PATH="$build/meson-uninstalled" pkg-config --cflags --libs lapse)
 echo '#include <lapse.h>
 #include <lapse_guard.h>
 int main() { return lapse_version()[0] == 0; }' >"$work/cxx.cc"
