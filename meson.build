@@ -26,11 +26,6 @@ add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'c')
 # With sanitizers (scripts/test), optimize only the code that tests use heavily. The rest then compiles in half the time.
 busy_options = get_option('b_sanitize') == 'none' ? [] : ['optimization=1']
 
-# Require exactly this release, because raft/consensus/ relies on undocumented behaviour. debian/control and scripts/lib.sh name it, too.
-raft_dep = dependency('raft')
-if raft_dep.version() != '0.22.1'
-  error('libraft ' + raft_dep.version() + ' is installed, and Lapse was tested with 0.22.1 only: run scripts/setup, or see docs/internals/libraft.md')
-endif
 uv_dep = dependency('libuv')
 ssl_dep = dependency('openssl', version: '>= 3.0')
 nghttp2_dep = dependency('libnghttp2')
@@ -41,22 +36,34 @@ urcu_dep = dependency('liburcu-bp')
 mhd_dep = dependency('libmicrohttpd')
 http_parser_dep = cc.find_library('http_parser', has_headers: 'http_parser.h')
 gnutls_dep = dependency('gnutls') # libmicrohttpd uses GnuTLS for TLS.
-sqlite_dep = dependency('sqlite3')
 jansson_dep = dependency('jansson')
 yaml_dep = dependency('yaml-0.1')
 inih_dep = dependency('inih')
 seccomp_dep = dependency('libseccomp')
 curl_dep = dependency('libcurl', version: '>= 7.87')
-cjose_dep = dependency('cjose', version: '>= 0.6.2')
-# Sanitizers bring their own malloc.
-jemalloc_dep = get_option('b_sanitize') != 'none' ? declare_dependency() : declare_dependency(
-  dependencies: dependency('jemalloc', version: '>= 5.2'), compile_args: '-DLAPSE_JEMALLOC')
 pq_dep = dependency('libpq')
 threads_dep = dependency('threads')
 criterion_dep = dependency('criterion', required: get_option('tests'))
 # Debian 13 has nanopb's headers in a directory of their own, without a pkg-config file that names it.
 nanopb_dep = declare_dependency(dependencies: cc.find_library('protobuf-nanopb'),
   compile_args: cc.has_header('pb.h') ? [] : ['-isystem', '/usr/include/nanopb'])
+
+# Only the node needs these libraries.
+if get_option('server')
+  # Require exactly this release, because raft/consensus/ relies on undocumented behaviour. debian/control and scripts/lib.sh name it, too.
+  raft_dep = dependency('raft', required: false)
+  if not raft_dep.found()
+    error('lapsed requires libraft 0.22.1, which is not installed: run scripts/setup, or add -Dserver=false to build only the client')
+  endif
+  if raft_dep.version() != '0.22.1'
+    error('libraft ' + raft_dep.version() + ' is installed, and Lapse was tested with 0.22.1 only: run scripts/setup, add -Dserver=false, or see docs/internals/libraft.md')
+  endif
+  sqlite_dep = dependency('sqlite3')
+  cjose_dep = dependency('cjose', version: '>= 0.6.2')
+  # Sanitizers bring their own malloc.
+  jemalloc_dep = get_option('b_sanitize') != 'none' ? declare_dependency() : declare_dependency(
+    dependencies: dependency('jemalloc', version: '>= 5.2'), compile_args: '-DLAPSE_JEMALLOC')
+endif
 
 # Optional features (meson_options.txt). The tests cover all of them, so they require all of them.
 pam_dep = cc.find_library('pam', has_headers: 'security/pam_modules.h', required: get_option('pam'))
@@ -65,16 +72,17 @@ mariadb_dep = dependency('libmariadb', required: get_option('mariadb'))
 if mariadb_dep.found()
   mariadb_dep = declare_dependency(dependencies: mariadb_dep, compile_args: '-DLAPSE_MARIADB')
 endif
-features = {'pam': pam_dep.found(), 'mariadb': mariadb_dep.found(), 'systemd': systemd_dep.found(), 'bench': get_option('bench').allowed()}
+bench = get_option('bench').require(get_option('server'), error_message: 'the benchmarks require -Dserver=true')
+features = {'pam': pam_dep.found(), 'mariadb': mariadb_dep.found(), 'systemd': systemd_dep.found(), 'bench': bench.allowed()}
 tests = get_option('tests').require(criterion_dep.found())
 foreach name, is_enabled : features
   tests = tests.require(is_enabled, error_message: 'the tests require every feature; add -D@0@=enabled'.format(name))
 endforeach
-summary(features + {'tests': tests.allowed()}, section: 'Features', bool_yn: true)
+summary(features + {'server': get_option('server'), 'tests': tests.allowed()}, section: 'Features', bool_yn: true)
 
 # The directories, in the order in which they may include one another (docs/ARCHITECTURE.md).
 fs = import('fs')
-foreach directory : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client']
+foreach directory : ['base', 'net', 'proto'] + (get_option('server') ? ['store', 'raft', 'node'] : []) + ['client']
   subdir(directory)
 endforeach
 if features['bench']
