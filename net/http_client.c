@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -156,6 +157,35 @@ static CURLcode resolve_request(struct http_client *client, const char *url, uin
 
 /* --- Requests ----------------------------------------------------------------------------------------------------- */
 
+/* Returns this distribution's file of CA certificates if libcurl's default file does not exist, and otherwise NULL. The
+ * libcurl of the relocatable archive has Debian's default on every distribution. */
+static const char *find_other_ca_bundle(CURL *curl)
+{
+    static const char *const bundles[] = {
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Fedora, RHEL, Amazon Linux */
+        "/etc/ssl/ca-bundle.pem",                            /* SUSE */
+        "/etc/ssl/cert.pem",                                 /* Alpine, Arch */
+    };
+    char *built_in = NULL;
+    if (curl_easy_getinfo(curl, CURLINFO_CAINFO, &built_in) != CURLE_OK || built_in == NULL ||
+        access(built_in, F_OK) == 0)
+        return NULL;
+    for (size_t i = 0; i < ARRAY_LEN(bundles); i++)
+        if (access(bundles[i], F_OK) == 0)
+            return bundles[i];
+    return NULL;
+}
+
+void http_set_ca_file(CURL *curl, const char *ca_file)
+{
+    const char *file = ca_file[0] != '\0' ? ca_file : find_other_ca_bundle(curl);
+    if (file == NULL)
+        return;
+    CHECK(curl_easy_setopt(curl, CURLOPT_CAINFO, file) == CURLE_OK);
+    /* Without this setting, libcurl would also trust the system's directory of CA certificates. */
+    CHECK(curl_easy_setopt(curl, CURLOPT_CAPATH, NULL) == CURLE_OK);
+}
+
 void http_client_open(struct http_client *client, const char *ca_file, size_t answer_max, bool by_proxy)
 {
     client->by_proxy = by_proxy;
@@ -177,11 +207,7 @@ void http_client_open(struct http_client *client, const char *ca_file, size_t an
     SET(client, CURLOPT_NOPROGRESS, 0L);
     SET(client, CURLOPT_XFERINFOFUNCTION, on_progress);
     SET(client, CURLOPT_XFERINFODATA, client);
-    if (ca_file[0] != '\0') {
-        SET(client, CURLOPT_CAINFO, ca_file);
-        /* Without this setting, libcurl would also trust the system's directory of CA certificates. */
-        SET(client, CURLOPT_CAPATH, NULL);
-    }
+    http_set_ca_file(client->curl, ca_file);
 }
 
 void http_client_prepare(struct http_client *client, const struct http_request *request)

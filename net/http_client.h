@@ -47,6 +47,8 @@ int64_t http_client_retry_after_ms(const struct http_client *client);
 void http_client_break_off(struct http_client *client);
 void http_client_close(struct http_client *client);
 
+/* Makes `curl` trust only the CA certificates in `ca_file`, or those of the system if it is "". Copies the path. */
+void http_set_ca_file(CURL *curl, const char *ca_file);
 /* Resolves the host of `url` (net/resolver.h), and blocks for at most `timeout_ms`. `*addresses` gets a list for
  * CURLOPT_RESOLVE, which the caller frees. It is NULL on failure, and for a host that is left to libcurl, such as a numeric
  * address. Returns CURLE_OPERATION_TIMEDOUT while the lookup is in progress, or CURLE_COULDNT_RESOLVE_HOST. */

@@ -63,10 +63,7 @@ static void probe_server(uv_work_t *work)
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, refuse_body);
     (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, PROBE_TIMEOUT_MS);
     (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    if (probe->config->ca_file[0] != '\0') {
-        (void)curl_easy_setopt(curl, CURLOPT_CAINFO, probe->config->ca_file);
-        (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
-    }
+    http_set_ca_file(curl, probe->config->ca_file);
     (void)curl_easy_perform(curl);
     probe->status = 0;
     (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &probe->status);

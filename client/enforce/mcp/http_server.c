@@ -298,10 +298,7 @@ static struct transfer *transfer_new(struct link *link, enum transfer_kind kind,
     SET(transfer, CURLOPT_HEADERDATA, transfer);
     SET(transfer, CURLOPT_WRITEFUNCTION, on_write);
     SET(transfer, CURLOPT_WRITEDATA, transfer);
-    if (config->ca_file[0] != '\0') {
-        SET(transfer, CURLOPT_CAINFO, config->ca_file);
-        SET(transfer, CURLOPT_CAPATH, NULL);
-    }
+    http_set_ca_file(transfer->easy, config->ca_file);
     if (message != NULL) {
         /* The message fits, because its estimated memory use (`weight`) has already been limited. */
         CHECK(lapse_is_ok(mcp_message_write(message, &transfer->request)));
