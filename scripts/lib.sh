@@ -119,6 +119,19 @@ libraft_is_there() {
   [[ $(installed_version libraft-dev) == "$libraft_version"-* ]]
 }
 
+# Copies the source tree into a directory, without the files that .gitignore excludes. copy_sources DIR
+copy_sources() (
+  set -o pipefail
+  if [ ! -e "$root/.git" ]; then
+    # A source archive has no repository. An empty one lets Git apply .gitignore, and hides any repository that encloses the tree.
+    GIT_DIR=$(mktemp -d) || exit
+    trap 'rm -rf "$GIT_DIR"' EXIT
+    git init --quiet --bare "$GIT_DIR" || exit
+    export GIT_DIR GIT_WORK_TREE=$root
+  fi
+  git -C "$root" ls-files -z --cached --others --exclude-standard | tar -C "$root" --null -T - -c | tar -C "$1" -x
+)
+
 # Prints the compiler command, prefixed with ccache if that is installed.
 compiler() {
   if command -v ccache >/dev/null; then

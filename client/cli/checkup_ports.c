@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/cli/checkup.h"
+#include "client/cli/executable.h"
 #include "client/cli/login/login_call.h"
 #include "client/cli/policy/yaml_tree.h"
 #include "client/lib/api.h"
@@ -181,14 +182,17 @@ static bool reads_back(const struct trial_backup *backup)
 static int restore_backup(const struct trial_backup *backup)
 {
     char *const argv[] = {"lapsed", "inspect", "/dev/stdin", NULL};
+    char sibling[PATH_MAX];
     posix_spawn_file_actions_t files;
     pid_t pid;
     int status = -1;
     CHECK(posix_spawn_file_actions_init(&files) == 0 &&
           posix_spawn_file_actions_adddup2(&files, fileno(backup->file), STDIN_FILENO) == 0 &&
           posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0) == 0);
-    /* Only root has /usr/sbin in PATH. */
-    if (posix_spawnp(&pid, argv[0], &files, NULL, argv, environ) == 0 ||
+    /* The relocatable archive has lapsed in the directory of lapse. Only root has /usr/sbin in PATH. */
+    cli_executable_path(argv[0], sibling);
+    if (posix_spawn(&pid, sibling, &files, NULL, argv, environ) == 0 ||
+        posix_spawnp(&pid, argv[0], &files, NULL, argv, environ) == 0 ||
         posix_spawn(&pid, "/usr/sbin/lapsed", &files, NULL, argv, environ) == 0)
         while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
             continue;

@@ -50,6 +50,17 @@ class Plan(unittest.TestCase):
         self.plan("a.org", "--packages", self.work / "it's", refused="is invalid")
         self.assertFalse(self.dir.exists())
 
+    def test_the_archive_must_be_a_file_with_its_original_name(self):
+        archive, renamed = self.work / "lapse-1.0.0-linux-x86_64.tar.gz", self.work / "download"
+        self.plan("a.example.org", "--archive", archive, refused="is not a file named")
+        archive.touch()
+        renamed.touch()
+        self.plan("a.example.org", "--archive", renamed, refused="is not a file named")
+        self.plan("a.example.org", "--archive", archive, "--packages", self.work, refused="cannot be combined")
+        self.plan("a.example.org", "--archive", archive)
+        self.plan("--backup", "backup.example.org")
+        self.assertIn(f"packages='{archive}'", self.files()["plan.conf"])
+
     def test_usage_errors_name_the_next_step(self):
         self.plan("--add", "a.org", refused="has no plan yet")
         self.plan("a.org", "a.org", refused="specified twice")

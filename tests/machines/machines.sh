@@ -3,6 +3,7 @@
 #
 #    machines_begin DIR           Call once. DIR has the packages from scripts/package. All machines stop when the script exits.
 #                                 With the second argument "fresh", the machines must also install the packages' dependencies.
+#    machines_begin_debian13      Call it instead of machines_begin for Debian 13 machines that have no package files.
 #    machines_start lapse1 ...    Boots machines. The package files are in /root, but are not installed.
 #    on_machine lapse1 <<<'date'  Runs a script on the machine as root, and stops at the first command that fails.
 #    machine_kill lapse1          Simulates a power failure. The machine keeps its disk for the next start.
@@ -23,18 +24,29 @@ declare -A machine_pid=() machine_address=()
 
 machines_begin() {
   local packages_dir=$1
-  [ "$(id -u)" -eq 0 ] || die "only root can start containers; run: sudo $0"
   compgen -G "$packages_dir/*.deb" >/dev/null || die "there are no packages in $packages_dir; build them: scripts/package"
+  machines_prepare
+  cp "$packages_dir"/*.deb "$work/packages"
+  rm -f "$work"/packages/*-dbgsym_*
+  machines_image "${2:-ready}"
+}
+
+# machines_begin_debian13 PACKAGE,...: the machines have these packages in addition to the minimal system.
+machines_begin_debian13() {
+  machines_prepare
+  image=$(machines_layer trixie "$1" "$(declare -f machines_make_debian)")
+  { flock 9; [ -d "$image" ] || machines_make_debian "$image" trixie "$1"; } 9>"$machines_cache/lock"
+}
+
+machines_prepare() {
+  [ "$(id -u)" -eq 0 ] || die "only root can start containers; run: sudo $0"
   mapfile -t missing < <(missing_packages debootstrap systemd-container util-linux iproute2)
   [ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
   work=$(mktemp -d -p /var/tmp lapse-machines.XXXXXX)
   switch=$(basename "$work")
   trap machines_end EXIT
-  mkdir "$work/packages"
-  cp "$packages_dir"/*.deb "$work/packages"
-  rm -f "$work"/packages/*-dbgsym_*
+  mkdir -p "$work/packages" "$machines_cache"
   printf '127.0.0.1 localhost\n' >"$work/hosts"
-  machines_image "${2:-ready}"
   ip netns add "$switch"
   ip -n "$switch" link add lan type bridge
   ip -n "$switch" link set lan up
@@ -47,10 +59,9 @@ machines_image() {
   needs=$(for deb in "$work"/packages/*.deb "${machine_upgrades[@]}"; do dpkg-deb -f "$deb" Depends; done | tr ',' '\n' | grep -v lapse | sort -u | paste -sd ,)
   debian=$(machines_layer "$(declare -f machines_make_debian)")
   more=$(machines_layer "$debian" "$1" "$needs" "${machine_packages[@]}" "$(declare -f machines_add_packages)")
-  mkdir -p "$machines_cache"
   exec {lock}>"$machines_cache/lock"
   flock "$lock"
-  [ -d "$debian" ] || machines_make_debian "$debian"
+  [ -d "$debian" ] || machines_make_debian "$debian" bookworm
   [ -d "$more" ] || machines_add_packages "$debian" "$more" "$1" "$needs"
   exec {lock}>&-
   image=$more:$debian
@@ -61,11 +72,12 @@ machines_layer() {
   printf '%s/%s' "$machines_cache" "$(printf '%s\n' "$@" | sha256sum | head -c 12)"
 }
 
+# machines_make_debian DIR RELEASE [PACKAGE,...]
 machines_make_debian() {
   local new=$machines_cache/new
   say "creating a Debian disk"
   rm -rf "$new"
-  debootstrap --variant=minbase --include=systemd-sysv,dbus,procps,iproute2,openssh-server,openssh-client bookworm "$new" \
+  debootstrap --variant=minbase --include="systemd-sysv,dbus,procps,iproute2,openssh-server,openssh-client${3:+,$3}" "$2" "$new" \
     "$(debian_mirror bookworm)" >"$work/log" || die "$(tail -n 5 "$work/log")"
   echo force-unsafe-io >"$new/etc/dpkg/dpkg.cfg.d/machines"
   install -d -m 700 "$new/root/.ssh"
@@ -135,7 +147,7 @@ machine_make_disk() {
   mkdir -p "$disk" "$work/$name/changes" "$work/$name/overlay"
   mount -t overlay lapse-machine -o "lowerdir=$image,upperdir=$work/$name/changes,workdir=$work/$name/overlay" "$disk"
   printf '%s\n' "$name" >"$disk/etc/hostname"
-  cp "$work"/packages/*.deb "$disk/root"
+  find "$work/packages" -type f -exec cp -t "$disk/root" {} +
 }
 
 machine_make() {
@@ -188,7 +200,7 @@ on_machine() {
   local name=$1 init
   init=$(pgrep -P "${machine_pid[$name]}" | head -n 1)
   nsenter -t "${init:?$name is not running}" --mount --uts --ipc --net --pid -- \
-    env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive bash -euc "cd /root; $(cat)" </dev/null
+    env -i HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive bash -euc "cd /root; $(cat)" </dev/null
 }
 
 # Runs a script on the machine admin, in the plan's directory if it exists. The passphrase is read from a file.

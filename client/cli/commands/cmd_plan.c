@@ -1,6 +1,7 @@
 /* lapse cluster plan: builds a plan (client/cli/plan/plan.h) from the flags, and prints the next steps. */
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -99,16 +100,36 @@ static lapse_result update_plan(const struct cli *cli, struct plan *plan, struct
     return result;
 }
 
-static lapse_result apply_flags_to_plan(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+/* run.sh recognizes the relocatable archive by its name. */
+static bool is_archive(const char *path)
 {
-    char path[PATH_MAX], **databases;
-    const char *packages = cli_text(cli, "packages");
-    lapse_result result = lapse_ok();
+    struct stat status;
+    return fnmatch("lapse-*.tar.gz", basename(path), 0) == 0 && stat(path, &status) == 0 && S_ISREG(status.st_mode);
+}
+
+static lapse_result set_packages(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+{
+    char path[PATH_MAX];
+    const char *packages = cli_text(cli, "packages"), *archive = cli_text(cli, "archive");
+    if (packages == NULL && archive == NULL)
+        return lapse_ok();
+    if (packages != NULL && archive != NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--packages and --archive cannot be combined; specify only one");
+    if (archive != NULL && (realpath(archive, path) == NULL || !is_archive(path)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--archive: %s is not a file named lapse-*.tar.gz; scripts/package builds the archive",
+                          archive);
     if (packages != NULL && (realpath(packages, path) == NULL || !has_files(path)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "--packages: %s is not a directory with packages; scripts/package builds them", packages);
-    if (packages != NULL)
-        result = plan_set(plan, "packages", path, error);
+    return plan_set(plan, "packages", path, error);
+}
+
+static lapse_result apply_flags_to_plan(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+{
+    char **databases;
+    lapse_result result = set_packages(cli, plan, error);
     if (lapse_is_ok(result) && cli_given(cli, "backup"))
         result = plan_set(plan, "backup", cli_text(cli, "backup"), error);
     if (lapse_is_ok(result) && cli_given(cli, "metrics-from"))
@@ -206,6 +227,7 @@ static const struct cli_flag plan_flags[] = {
     {.name = "database", .value = "HOST[:PORT]/NAME", .kind = CLI_LIST, .help = "put a proxy in front of this PostgreSQL database, on its machine; PORT is the server's port (default: 5432); may be repeated"},
     {.name = "backup", .value = "HOST", .kind = CLI_TEXT, .help = "the machine that takes a nightly backup; its certificate gets the operator role"},
     {.name = "packages", .value = "DIR", .kind = CLI_DIRECTORY, .help = "copy the packages in this directory to the machines (default: the machines' own apt sources)"},
+    {.name = "archive", .value = "FILE", .kind = CLI_FILE, .help = "install this relocatable archive on the machines instead of Debian packages; the machines need systemd, bash and openssl"},
     {.name = "add", .kind = CLI_SWITCH, .help = "add the hosts to the deployment plan, as new nodes"},
     {.name = "replace", .value = "OLD-HOST", .kind = CLI_TEXT, .help = "remove the node on this host, revoke its certificates, and add a node on HOST, which may be the same host"},
     {.name = "external-ca", .value = "FILE", .kind = CLI_FILE, .help = "the certificate of your company's CA (PEM); run.sh then stops until that CA has signed the certificate requests"},

@@ -4,6 +4,8 @@
 
 # This machine's installation state: its next keys, their signing requests, and copies of the files that were last installed.
 state=/etc/lapse/plan/${token:?}/${part:?}
+# The archive's programs are linked into this directory, which sudo removes from PATH on some distributions.
+PATH=$PATH:/usr/local/bin
 
 die() {
   echo "$part on $HOSTNAME: $*" >&2
@@ -21,10 +23,29 @@ run_step() {
   "step_$1" 9>&-
 }
 
-# install_package NAME: installs a package from packages/ if that exists, and otherwise from this machine's apt sources. It never upgrades.
+# install_archive FILE: installs the relocatable archive, which contains the programs of all packages.
+install_archive() {
+  local program
+  for program in cmp gzip openssl runuser systemctl systemd-sysusers; do
+    command -v $program >/dev/null || die "$program is missing; install it with this machine's package manager"
+  done
+  rm -rf "$state/archive"
+  mkdir "$state/archive"
+  tar -xzf "$1" --strip-components 1 -C "$state/archive" || die "${1##*/} cannot be unpacked; replace it with an intact copy"
+  sh "$state/archive/install" >/dev/null
+  rm -rf "$state/archive"
+}
+
+# install_package NAME: installs a package or the archive from packages/ if that exists, and otherwise a package from this machine's apt
+# sources. It never upgrades.
 install_package() {
-  local from=("$1")
+  local from=("$1") archives=(packages/lapse-*.tar.gz)
+  [ ! -x /opt/lapse/bin/lapse ] || return 0
   [ "$(dpkg-query -W -f '${db:Status-Abbrev}' lapse "$1" openssl ca-certificates 2>/dev/null)" != "ii ii ii ii " ] || return 0
+  if [ -e "${archives[0]}" ]; then
+    install_archive "${archives[0]}"
+    return
+  fi
   [ ! -d packages ] || from=(./packages/*.deb)
   if [ -d packages ] && ! compgen -G 'packages/libraft*' >/dev/null && [ "$1" = lapse-server ] &&
     grep -q bookworm /etc/os-release && ! grep -rqs '^[^#]*bookworm-backports' /etc/apt/sources.list{,.d}; then

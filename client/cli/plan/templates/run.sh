@@ -84,13 +84,13 @@ on() {
   local file sent=(-C "$1" .)
   for file in "${@:3}"; do sent+=(-C "$(dirname "$file")" "$(basename "$file")"); done
   # shellcheck disable=SC2016 # for the other machine's shell
-  tar -ch --transform 's,^[^/]*\.deb$,packages/&,' "${sent[@]}" | at "$1" 'dir=$(mktemp -d) && trap "rm -rf $dir" EXIT &&
+  tar -ch --transform 's,^[^/]*\.\(deb\|tar\.gz\)$,packages/&,' "${sent[@]}" | at "$1" 'dir=$(mktemp -d) && trap "rm -rf $dir" EXIT &&
     tar -xm --no-same-owner --no-same-permissions -C "$dir" && $([ "$(id -u)" = 0 ] || echo sudo -n) bash "$dir/install.sh"' "$2" ||
     die "$2 failed on ${host[$1]}. Fix the error above, and run this script again"
 }
 
 step_keys() {
-  command -v openssl >/dev/null || die "openssl is missing; install it: apt-get install openssl"
+  command -v openssl >/dev/null || die "openssl is missing; install the package openssl"
   if [ ! -d pki ]; then
     ! compgen -G 'node*/ca.pem' >/dev/null || die "pki/ is missing, but the machines trust its CA. Restore the directory; only the *.key files may stay offline"
     announce "creating the CAs and the recovery key"
@@ -127,7 +127,10 @@ step_prepare() {
   for part in "${parts[@]}"; do
     announce "$part: preparing ${host[$part]}"
     files=()
-    if [ -d "$packages" ]; then
+    if [[ $packages = *.tar.gz && ! -d $packages ]]; then
+      [ -f "$packages" ] || die "the archive $packages does not exist; restore it, or run: lapse cluster plan --out $PWD --archive FILE"
+      files=("$packages")
+    elif [ -d "$packages" ]; then
       mapfile -t files < <(newest 'lapse_*.deb' && newest "${package[$part]}_*.deb")
       [ "${package[$part]}" != lapse-server ] || mapfile -t -O 2 files < <(newest 'libraft[0-9]*.deb')
     fi
