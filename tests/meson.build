@@ -10,5 +10,6 @@ endif
 subdir('sim')
 alias_target('checked', checked)
 subdir('e2e')
+subdir('releases')
 subdir('fault')
 subdir('chaos')

@@ -1,0 +1,73 @@
+"""Describes the protobuf schema and the ABI of liblapse, and compares them with those of a release. Additions are compatible."""
+
+import pathlib
+import shutil
+import sys
+import tempfile
+
+from google.protobuf import descriptor_pb2
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+
+from harness import BUILD, ROOT, run
+
+LIBRARY = BUILD / "client" / "liblapse.so"
+HEADERS = [*sorted((ROOT / "client/lib/include").glob("*.h")), ROOT / "base/result.h", BUILD / "client/lapse_types.h"]
+
+
+def write_schema(path):
+    """Writes the descriptor set of the API, the peer protocol and the disk formats."""
+    files = sorted(file.relative_to(ROOT / "proto") for file in (ROOT / "proto/lapse").rglob("*.proto"))
+    run("protoc", "-I", ROOT / "proto", f"--descriptor_set_out={path}", "--include_imports", *files)
+
+
+def list_definitions(schema):
+    """Returns the properties of each definition of a FileDescriptorSet that must not change, by its full name.
+
+    Names must not change either, because JSON and generated code use them."""
+    found = {}
+
+    def add_types(scope, messages, enums):
+        for enum in enums:
+            found.update({f"{scope}.{enum.name}.{value.name}": f"value {value.number}" for value in enum.value})
+        for message in messages:
+            name = f"{scope}.{message.name}"
+            found[name] = "message"
+            for field in message.field:
+                label = "repeated " if field.label == field.LABEL_REPEATED else ""
+                kind = field.type_name or descriptor_pb2.FieldDescriptorProto.Type.Name(field.type)
+                oneof = f" in oneof {message.oneof_decl[field.oneof_index].name}" if field.HasField("oneof_index") else ""
+                packed = f" packed={field.options.packed}" if field.options.HasField("packed") else ""
+                found[f"{name}.{field.name}"] = f"{label}{kind} = {field.number}{oneof}{packed}"
+            add_types(name, message.nested_type, message.enum_type)
+
+    for file in schema.file:
+        add_types(file.package, file.message_type, file.enum_type)
+        for service in file.service:
+            for method in service.method:
+                found[f"{file.package}.{service.name}.{method.name}"] = (
+                    f"({'stream ' * method.client_streaming}{method.input_type}) returns ({'stream ' * method.server_streaming}{method.output_type})")
+    return found
+
+
+def find_schema_breaks(released, current):
+    """Returns one sentence for each definition of the FileDescriptorSet `released` that `current` has removed or changed."""
+    now = list_definitions(current)
+    return [f"{name} was {was}, and is now {now.get(name, 'missing')}" for name, was in list_definitions(released).items() if now.get(name) != was]
+
+
+def write_abi(path):
+    """Writes the exported functions of liblapse and the public types that they use. The file has no paths or line numbers."""
+    with tempfile.TemporaryDirectory() as installed:
+        for header in HEADERS:
+            shutil.copy(header, installed)
+        run("abidw", "--headers-dir", installed, "--exported-interfaces-only", "--drop-private-types", "--drop-undefined-syms", "--no-corpus-path",
+            "--no-comp-dir-path", "--no-show-locs", "--short-locs", "--no-elf-needed", "--no-parameter-names", "--out-file", path, LIBRARY)
+    # Without debug information, abidw lists only the symbols, and a comparison would miss every change of a type.
+    assert "<class-decl name='lapse_client_options' size-in-bits" in path.read_text(), f"{LIBRARY} has no debug information; configure the build with -Ddebug=true"
+
+
+def find_abi_breaks(released, current):
+    """Compares two files of write_abi. Returns the report of abidiff, or "" if the ABI is compatible."""
+    done = run("abidiff", "--no-default-suppression", "--no-added-syms", released, current, check=False)
+    return f"abidiff exited with code {done.returncode}:\n{done.stdout}{done.stderr}" if done.returncode else ""

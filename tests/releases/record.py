@@ -1,0 +1,173 @@
+#!/usr/bin/python3
+"""Records the formats of the version in build/ (or $LAPSE_BUILD) as tests/releases/VERSION/, and replaces an existing recording of that version.
+
+Run it once for each release, on Debian 12 (x86-64), after scripts/build. README.md in this directory describes the files."""
+
+import argparse
+import json
+import lzma
+import pathlib
+import shutil
+import signal
+import tarfile
+import tempfile
+
+import interfaces
+import wire
+from recording import HERE, PEER_ADDRESSES, RecordedCluster, is_allowed
+
+from harness import BUILD, LAPSED, eventually, free_ports, run
+
+# Twenty minutes after the generated commands (T0 in tests/unit/store/store_fixture.h). Their short deadlines have passed, so the state is stable.
+START_S = 1767225600 + 20 * 60
+SUBJECT = "user:requester1"
+POLICY = """
+policy: recorded
+priority: 1000
+rules:
+  - name: read
+    requesters: [user:requester1]
+    resources: [recorded/*]
+    actions: [read]
+    max_duration: 8h
+    approval: {steps: [{approvers: [user:oncall]}]}
+"""
+# Commands whose JSON output must stay compatible. They run on the recorded data directory.
+QUERIES = ["list", "locks", "policy list", "issuer list", "account list", "cluster roles list"]
+
+
+def write_compressed(path, data):
+    path.write_bytes(lzma.compress(data))
+
+
+def write_steps(path, steps):
+    write_compressed(path, "".join(json.dumps(step) + "\n" for step in steps).encode())
+
+
+def request_access(cluster, resource, approve=True):
+    """Returns the ID of a new grant for requester1."""
+    output = cluster.said("requester1", "request", "--resource", resource, "--action", "read", "--duration", "4h", "--reason", "recording", "--output", "json")
+    grant = json.loads(output)["grant"]["id"]
+    if approve:
+        cluster.lapse("oncall", "approve", grant, "--reason", "recording")
+    return grant
+
+
+def add_live_state(cluster):
+    """Adds the users, the policy and the grant that the recorded calls use."""
+    for lock in cluster.query("locks"):
+        if lock["kind"] == "LOCK_RESOURCE" and lock["target"] == "*":
+            cluster.lapse("ops", "unlock", "resource:*", "--reason", "recording")
+    for member, role in ((SUBJECT, "requester"), ("user:oncall", "approver"), ("spiffe://example.org/workload/proxy1", "enforcer")):
+        cluster.lapse("ops", "cluster", "roles", "set", member, role, *(["--scope", "recorded/*"] if role == "enforcer" else []))
+    (cluster.dir / "policy.yaml").write_text(POLICY)
+    cluster.lapse("ops", "policy", "apply", cluster.dir / "policy.yaml")
+    request_access(cluster, "recorded/in-snapshot")
+
+
+def write_archive(path, directory, names):
+    def anonymize(member):
+        member.uid, member.gid, member.uname, member.gname, member.mtime = 0, 0, "", "", 0
+        return None if member.name.endswith("audit.key") else member  # The node generates a new signing key.
+    with tarfile.open(path, "w:xz", format=tarfile.USTAR_FORMAT) as archive:
+        for name in names:
+            archive.add(directory / name, name, filter=anonymize)
+
+
+def record_files(release):
+    """Writes files.tar.xz and expected.json, and returns the content of the latter."""
+    with RecordedCluster(START_S) as cluster:
+        run(BUILD / "tests/releases/make-history", cluster.node.dir, "{}:{}".format(*PEER_ADDRESSES[1]))
+        cluster.start_node()
+        add_live_state(cluster)
+        cluster.lapse("ops", "cluster", "backup", cluster.dir / "lapse.backup")
+        (at_backup,) = cluster.query("cluster", "status")
+        request_access(cluster, "recorded/in-log")
+        request_access(cluster, "recorded/pending", approve=False)
+        cluster.lapse("ops", "lock", "subject", "user:locked", "--reason", "recording", "--yes", code=None)
+        agent, port = cluster.start_agent(cluster.node.endpoint)
+        assert is_allowed(port, "recorded/in-log")
+        eventually("the agent has stored a signed head", (cluster.dir / "agent/audit-head.json").exists)
+        assert agent.stop() == 0
+        eventually("the agent has deregistered", lambda: all(point["id"] != "web1" for point in cluster.query("points")))
+        (cluster.dir / "keys.json").write_text(cluster.said("ops", "audit", "keys"))
+        (cluster.dir / "audit.jsonl").write_text(cluster.said("ops", "audit", "export"))
+        (status,) = cluster.query("cluster", "status")
+        expected = {"time_s": int(status["time_ms"]) // 1000 + 10, "status": {key: status[key] for key in ("cluster", "epoch", "revision", "digest")},
+                    "queries": {query: cluster.query(*query.split()) for query in QUERIES}}
+        assert cluster.node.kill(signal.SIGTERM) == 0
+        # A node writes a snapshot only after 1 MiB of log. A backup is a snapshot file, so the backup takes its place.
+        shutil.copy(cluster.dir / "lapse.backup", cluster.node.dir / f"{int(at_backup['applied_index']):020}-{int(at_backup['term']):020}.snapshot")
+        write_archive(release / "files.tar.xz", cluster.dir, ["node1", "agent", "lapse.backup", "keys.json", "audit.jsonl"])
+    (release / "expected.json").write_text(json.dumps(expected, indent=1) + "\n")
+    return expected
+
+
+def record_api(release, expected):
+    """Records the calls of `lapse`, and the stream of an agent that confirms a revocation."""
+    with RecordedCluster(expected["time_s"]) as cluster:
+        cluster.unpack(release)
+        address = "127.0.0.1", free_ports(1)[0]
+        endpoint = cluster.settings["listen-advertise-client"] = "{}:{}".format(*address)
+        cluster.start_node()
+        relay = wire.Relay(cluster.pki, "node1", "h2", address, (cluster.node.host, cluster.node.client_port))
+        cluster.stack.callback(relay.close)
+        environment = cluster.environment
+        cluster.environment = lambda user: {**environment(user), "LAPSE_ENDPOINTS": endpoint}
+        for query in QUERIES:
+            cluster.lapse("ops", *query.split())
+        agent, port = cluster.start_agent(endpoint)
+        grant = request_access(cluster, "recorded/on-wire")
+        eventually("the agent allows access", lambda: is_allowed(port, "recorded/on-wire"))
+        cluster.lapse("ops", "check", SUBJECT, "recorded/on-wire", "read")
+        cluster.lapse("oncall", "lock", "subject", SUBJECT, "--reason", "recording", "--yes", code=2)
+        cluster.lapse("ops", "revoke", grant, "--reason", "recording", code=None)  # A generated exposure may match, which causes code 7.
+        cluster.lapse("ops", "check", SUBJECT, "recorded/on-wire", "read", code=2)
+        cluster.lapse("requester1", "get", grant)
+        cluster.lapse("oncall", "deny", request_access(cluster, "recorded/denied", approve=False), "--reason", "recording")
+        assert agent.stop() == 0
+        write_steps(release / "api.jsonl.xz", wire.record_calls(relay.chunks))
+
+
+def record_peer(release, expected, snapshot):
+    """Returns the frames with which the leader brings a new node up to date, and the state that the new node reaches."""
+    with RecordedCluster(expected["time_s"]) as cluster:
+        cluster.unpack(release, snapshot=False)
+        if snapshot:
+            cluster.start_restored_node()  # A restored node has no earlier log entries, so it must send its snapshot.
+        else:
+            cluster.start_node()
+        (status,) = cluster.query("cluster", "status")
+        cluster_id = status["cluster"] + (f".{int(status['epoch']):x}" if snapshot else "")  # A restore appends the epoch.
+        follower = cluster.start_follower(cluster_id)
+        relays = {node.id: wire.Relay(cluster.pki, f"node{node.id}", wire.PEER_ALPN, PEER_ADDRESSES[node.id], (node.host, node.peer_port))
+                  for node in cluster.nodes}
+        for relay in relays.values():
+            cluster.stack.callback(relay.close)
+        cluster.said("ops", "cluster", "add-node", 2, "{}:{}".format(*PEER_ADDRESSES[2]), node=cluster.node)
+        eventually("node 2 is a voter", lambda: {node["role"] for node in cluster.query("cluster", "status")[0]["nodes"]} == {"voter"})
+        (status,) = cluster.query("cluster", "status")
+        eventually("node 2 has applied every entry", lambda: follower.metric("lapse_raft_applied_index") >= int(status["applied_index"]))
+        return {"cluster": cluster_id, "status": {key: status[key] for key in ("revision", "digest")}, "frames": wire.record_frames(relays[2].chunks)}
+
+
+def main():
+    argparse.ArgumentParser(description=__doc__).parse_args()
+    run("ninja", "-C", BUILD, "node/lapsed", "client/lapse", "tests/releases/make-history")
+    target = HERE / run(LAPSED, "--version").stdout.split()[1]
+    with tempfile.TemporaryDirectory() as temporary:
+        release, scratch = pathlib.Path(temporary, "release"), pathlib.Path(temporary, "scratch")
+        release.mkdir()
+        for name, write in (("schema.binpb.xz", interfaces.write_schema), ("liblapse.abi.xz", interfaces.write_abi)):
+            write(scratch)
+            write_compressed(release / name, scratch.read_bytes())
+        expected = record_files(release)
+        record_api(release, expected)
+        write_steps(release / "peer.jsonl.xz", [record_peer(release, expected, snapshot) for snapshot in (False, True)])
+        shutil.rmtree(target, ignore_errors=True)
+        shutil.copytree(release, target)
+    print(f"recorded {target}")
+
+
+if __name__ == "__main__":
+    main()

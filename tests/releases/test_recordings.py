@@ -1,0 +1,195 @@
+#!/usr/bin/python3
+"""The current programs accept the files and the traffic of every recorded release. README.md in this directory describes the recordings."""
+
+import collections
+import json
+import re
+import unittest
+
+from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+
+import wire
+from recording import PEER_ADDRESSES, RELEASES, RecordedCluster, is_allowed, read_compressed, read_steps
+
+from harness import LAPSED, eventually, run
+
+GRANT_ID = re.compile(r"[0-9A-HJKMNP-TV-Z]{26}")
+# The fields whose values differ between two runs. Only their presence is compared.
+VARIABLE = re.compile(r".*_(ms|us)|hash|endpoint")
+# The stream messages whose number and position depend on timing. They are not compared.
+PERIODIC = {"progress", "head", "membership"}
+APPEND_RESULT, CHUNK = 4, 6  # Values of lapse.peer.v1.Type.
+SUBSCRIBE = "/lapse.v1.Enforcement/Subscribe"
+
+
+class Schema:
+    """Decodes messages as a program of the recorded release does."""
+
+    def __init__(self, release):
+        self.pool = descriptor_pool.DescriptorPool()
+        for file in descriptor_pb2.FileDescriptorSet.FromString(read_compressed(release / "schema.binpb.xz")).file:
+            self.pool.Add(file)
+        self.factory = message_factory.MessageFactory(self.pool)
+
+    def decode(self, name, data):
+        return self.factory.GetPrototype(self.pool.FindMessageTypeByName(name)).FromString(data)
+
+    def decode_response(self, path, data):
+        _, service, method = path.split("/")
+        name = self.pool.FindServiceByName(service).methods_by_name[method].output_type.full_name
+        return json_format.MessageToDict(self.decode(name, data), preserving_proto_field_name=True)
+
+
+def find_differences(recorded, current, ids, path=""):
+    """Yields the values of `recorded` that `current` lacks or has changed. Additional fields are compatible.
+
+    Nodes choose grant IDs at random, so the function adds each new pair of a recorded and a current ID to `ids`."""
+    if isinstance(recorded, dict) and isinstance(current, dict):
+        for key, value in recorded.items():
+            if key not in current:
+                yield f"{path}.{key} is missing"
+            elif not VARIABLE.fullmatch(key):
+                yield from find_differences(value, current[key], ids, f"{path}.{key}")
+    elif isinstance(recorded, list) and isinstance(current, list) and len(recorded) == len(current):
+        for index, pair in enumerate(zip(recorded, current)):
+            yield from find_differences(*pair, ids, f"{path}[{index}]")
+    elif current != (ids.setdefault(recorded, current) if GRANT_ID.fullmatch(str(recorded)) else recorded):
+        yield f"{path} was {recorded!r}, and is now {current!r}"
+
+
+class Recordings:
+    """The tests of one release, whose directory is `release`."""
+
+    def setUp(self):
+        self.expected = json.loads((self.release / "expected.json").read_text())
+        self.cluster = self.enterContext(RecordedCluster(self.expected["time_s"]))
+        self.node, self.schema = self.cluster.node, Schema(self.release)
+
+    def assert_compatible(self, recorded, current, name):
+        self.assertEqual(list(find_differences(recorded, current, {}, name)), [])
+
+    def assert_recorded_state(self):
+        self.assert_compatible(self.expected["status"], self.cluster.query("cluster", "status")[0], "cluster status")
+
+    def test_a_node_starts_on_the_data_directory(self):
+        cluster = self.cluster
+        cluster.unpack(self.release)
+        run(LAPSED, "verify", "--data-dir", self.node.dir)
+        cluster.start_node()
+        self.assert_recorded_state()
+        self.assertIn("snapshot_index", cluster.query("cluster", "status")[0])
+        for query, output in self.expected["queries"].items():
+            self.assert_compatible(output, cluster.query(*query.split()), query)
+
+        # The audit database still has every record, and the recorded export is still valid.
+        recorded, current, keys = cluster.dir / "audit.jsonl", cluster.dir / "current.jsonl", cluster.dir / "keys.json"
+        cluster.lapse("ops", "audit", "verify", recorded, "--keys", keys)
+        current.write_text(cluster.said("ops", "audit", "export"))
+        keys.write_text(keys.read_text() + cluster.said("ops", "audit", "keys"))
+        cluster.lapse("ops", "audit", "verify", current, "--keys", keys, "--head", cluster.dir / "agent/audit-head.json")
+        old, new = ([line["record"] for line in map(json.loads, path.read_text().splitlines()) if "record" in line] for path in (recorded, current))
+        self.assertEqual(len(old), int(self.expected["status"]["revision"]))
+        self.assertEqual([(record["event"], record["hash"]) for record in new], [(record["event"], record["hash"]) for record in old])
+        self.assertEqual(list(self.node.dir.rglob("*.bad-*")), [])
+
+    def test_the_log_alone_produces_the_same_state(self):
+        self.cluster.unpack(self.release, snapshot=False)
+        self.cluster.start_node()
+        self.assert_recorded_state()
+
+    def test_an_agent_starts_on_its_state_directory(self):
+        self.cluster.unpack(self.release)
+        self.cluster.start_node()
+        _, port = self.cluster.start_agent(self.node.endpoint)
+        self.assertEqual([is_allowed(port, f"recorded/{name}") for name in ("in-snapshot", "in-log", "pending")], [True, True, False])
+
+    def test_the_backup_is_restored(self):
+        cluster = self.cluster
+        cluster.unpack(self.release)
+        cluster.start_restored_node()
+        for query in ("policy list", "issuer list", "account list", "cluster roles list"):
+            self.assert_compatible(self.expected["queries"][query], cluster.query(*query.split()), query)
+        self.assertEqual([(grant["resource"], grant["state"]) for grant in cluster.query("list", "--subject", "user:requester1")],
+                         [("recorded/in-snapshot", "ACTIVE")])
+
+    def test_the_calls_of_clients_and_an_agent_get_the_recorded_responses(self):
+        self.cluster.unpack(self.release)
+        self.cluster.start_node()
+        calls, ids, unmatched = {}, {}, collections.defaultdict(list)
+        for step in read_steps(self.release / "api.jsonl.xz"):
+            call = calls.get(step["call"])
+            if "headers" in step:
+                calls[step["call"]] = wire.Call(self.cluster.pki, step["caller"], (self.node.host, self.node.client_port), step["headers"])
+                self.addCleanup(calls[step["call"]].socket.close)
+            elif "send" in step:
+                message = wire.decode(step["send"])
+                for recorded, current in ids.items():
+                    message = message.replace(recorded.encode(), current.encode())
+                call.send(message)
+            elif "end" in step:
+                call.end()
+            elif "expect" in step:
+                self.expect_response(call, self.schema.decode_response(call.path, wire.decode(step["expect"])), ids, unmatched[call])
+            else:
+                while call.receive() is not None:
+                    pass
+                self.assertEqual(call.trailers["grpc-status"], step["status"], f"{call.path}: {call.trailers}")
+
+    def expect_response(self, call, recorded, ids, unmatched):
+        """Compares `recorded` with the call's next response of the same kind. `unmatched` keeps the responses of other kinds for later steps."""
+        def kind_of(response):
+            return response.keys() - {"epoch", "hash"} if call.path == SUBSCRIBE else set()
+
+        if kind_of(recorded) & PERIODIC:
+            return
+        recorded.get("pong", {}).pop("revision", None)  # A pong may be sent before or after a concurrent event.
+        while (current := next((each for each in unmatched if kind_of(each) == kind_of(recorded)), None)) is None:
+            message = call.receive()
+            self.assertIsNotNone(message, f"{call.path} completed with {call.trailers} instead of sending {recorded}")
+            unmatched.append(self.schema.decode_response(call.path, message))
+        unmatched.remove(current)
+        self.assertEqual(list(find_differences(recorded, current, ids, call.path)), [])
+
+    def replay_leader(self, recording):
+        """Sends the recorded leader's frames to an empty node, which must reach the leader's state."""
+        def decode(data):
+            return self.schema.decode("lapse.peer.v1.Frame", data)
+
+        def has_acknowledged(index):
+            return any(frame.type == APPEND_RESULT and frame.index == index and not frame.rejected for frame in map(decode, leader.received))
+
+        hello, *frames = map(wire.decode, recording["frames"])
+        leader = wire.RecordedLeader(self.cluster.pki, PEER_ADDRESSES[1], hello)
+        self.addCleanup(leader.close)
+        follower = self.cluster.start_follower(recording["cluster"])
+        link = self.enterContext(wire.connect(self.cluster.pki, "node1", wire.PEER_ALPN, (follower.host, follower.peer_port)))
+        leader.send(link, hello)
+        # Node 2 discards its responses until its own link is established, and a recording cannot retry.
+        eventually("node 2 has connected to the leader", lambda: '"peer connected","peer":1,"direction":"out"' in follower.log())
+        for data in frames:
+            leader.send(link, data)
+            if (frame := decode(data)).type == CHUNK and frame.last:
+                eventually("node 2 has installed the snapshot", lambda: has_acknowledged(frame.index))
+        last_index = max(frame.index + len(frame.entries) for frame in map(decode, frames) if frame.entries)
+        eventually("node 2 has acknowledged the last entry", lambda: has_acknowledged(last_index))
+
+        def get_status():
+            status = json.loads(self.cluster.said("ops", "cluster", "status", "--output", "json", node=follower))
+            return status if int(status["revision"]) >= int(recording["status"]["revision"]) else None
+        self.assert_compatible(recording["status"], eventually("node 2 has applied the leader's entries", get_status), "cluster status")
+        for frame in map(decode, leader.received):
+            self.assertEqual(len(frame.UnknownFields()), 0, f"the recorded release would reject an unknown field in {frame}")
+
+    def test_a_node_follows_a_leader_that_sends_its_log(self):
+        self.replay_leader(read_steps(self.release / "peer.jsonl.xz")[0])
+
+    def test_a_node_follows_a_leader_that_sends_a_snapshot(self):
+        self.replay_leader(read_steps(self.release / "peer.jsonl.xz")[1])
+
+
+for directory in RELEASES:
+    name = "Release_" + directory.name.replace(".", "_")
+    globals()[name] = type(name, (Recordings, unittest.TestCase), {"release": directory})
+
+if __name__ == "__main__":
+    unittest.main()
