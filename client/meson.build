@@ -31,11 +31,13 @@ install_headers('../base/result.h', subdir: 'lapse/base')
 import('pkgconfig').generate(
   name: 'lapse', filebase: 'lapse', version: meson.project_version(),
   description: 'Client of Lapse, the replicated store of just-in-time grants',
-  libraries: liblapse,
-  # In the build directory (meson-uninstalled/lapse-uninstalled.pc), the headers are in other directories than after installation.
+  # The variables differ for the build directory (meson-uninstalled/lapse-uninstalled.pc). If `libraries` named the target, Meson would add
+  # client/ to that file's include path, where client/limits.h would hide <limits.h>.
+  libraries: ['-L${library_dir}', '-llapse'],
   extra_cflags: '${header_flags}',
-  unescaped_variables: {'header_flags': '-I${includedir}/lapse'},
-  unescaped_uninstalled_variables: {'header_flags': '-I${srcdir}/client/lib/include -iquote${srcdir}'})
+  unescaped_variables: {'library_dir': '${libdir}', 'header_flags': '-I${includedir}/lapse'},
+  unescaped_uninstalled_variables: {'library_dir': '${prefix}/client',
+    'header_flags': '-I${srcdir}/client/lib/include -iquote${srcdir} -iquote${prefix}/client'})
 
 # The PAM module is built without sanitizers, because the programs that load it lack their runtime. Unit tests check its parts with sanitizers.
 pam_sources = files('enforce/pam/arguments.c', 'enforce/pam/ask.c', 'enforce/pam/orphans.c')

@@ -37,8 +37,9 @@ for example in grants revoke watch guard; do
 done
 cc -Wall "$source/docs/examples/revoke.c" $(pkg-config --cflags lapse) "$lib/liblapse.a" \
     $(PKG_CONFIG_SYSROOT_DIR= pkg-config --libs libuv openssl libnghttp2 libxxhash liburcu-bp) -lprotobuf-nanopb -pthread -o "$work/revoke-static"
-# The library is also usable from the build directory.
-cc -Wall -Wextra -Werror "$source/docs/examples/guard.c" -pthread -o "$work/guard-uninstalled" \
+# The library is also usable from the build directory, and its include path hides no system header.
+printf '#include <limits.h>\n#include <lapse_guard.h>\nint main(void) { return lapse_version()[0] == 0 || PATH_MAX == 0; }\n' >"$work/uninstalled.c"
+cc "$work/uninstalled.c" -o "$work/uninstalled" \
     $(env -u PKG_CONFIG_SYSROOT_DIR PKG_CONFIG_PATH="$build/meson-uninstalled" pkg-config --cflags --libs lapse)
 echo '#include <lapse.h>
 #include <lapse_guard.h>
