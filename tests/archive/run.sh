@@ -117,9 +117,9 @@ lapse pki issue user/dev1 --passphrase-file /root/passphrase >/dev/null
 lapse cluster roles set user:dev1 requester --yes
 lapse cluster roles set user:operator operator approver --yes
 lapse request --resource db/prod/orders --action read --duration 15m --reason "order 4711 hangs" --cert pki/dev1.pem --key pki/dev1.key --output id >grant
-lapse approve "$(<grant)"
+lapse approve "$(<grant)" >/dev/null
 END
-  in_plan <<<'lapse connect db/prod/orders --cert pki/dev1.pem --key pki/dev1.key -- -c "SELECT pg_sleep(600)"' >"$work/session" 2>&1 &
+  in_plan <<<'lapse connect db/prod/orders --action read --cert pki/dev1.pem --key pki/dev1.key -- -c "SELECT pg_sleep(600)"' >"$work/session" 2>&1 &
   session=$!
   until [ "$(on_machine db1 <<<"cd /; $count")" = 1 ]; do
     kill -0 $session || die "the session did not start: $(cat "$work/session")"
