@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -272,4 +273,16 @@ Test(agent_programs, a_wrong_name_and_a_web_page_are_refused)
     reader = send_request(
         "GET /v1/connections?program=x HTTP/1.1\r\nHost: localhost\r\nOrigin: https://example.org\r\n\r\n");
     read_until(&reader, "FOREIGN_CALLER");
+}
+
+Test(agent_programs, the_directory_is_searchable_despite_the_umask_of_the_agent)
+{
+    char path[sizeof directory + 16];
+    struct lapse_error error;
+    struct stat status;
+    (void)snprintf(path, sizeof path, "%s/programs", directory);
+    (void)umask(0117);
+    expect(lapse_is_ok(program_files_load(path, NULL, NULL, &error)), "%s", error.message);
+    CHECK(stat(path, &status) == 0 && rmdir(path) == 0);
+    expect((status.st_mode & 0777) == 0700, "the mode is %o", (unsigned)status.st_mode & 0777);
 }
