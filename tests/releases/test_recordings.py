@@ -14,8 +14,9 @@ from recording import PEER_ADDRESSES, RELEASES, RecordedCluster, is_allowed, rea
 from harness import LAPSED, eventually, run
 
 GRANT_ID = re.compile(r"[0-9A-HJKMNP-TV-Z]{26}")
-# The fields whose values differ between two runs. Only their presence is compared.
-VARIABLE = re.compile(r".*_(ms|us)|hash|endpoint")
+# The values of these fields, and timestamps, differ between two runs. Only their presence is compared.
+VARIABLE = {"endpoint", "hash", "valid_for_ms"}
+TIMESTAMP_MS = re.compile(r"1[0-9]{12}")
 # The stream messages whose number and position depend on timing. They are not compared.
 PERIODIC = {"progress", "head", "membership"}
 APPEND_RESULT, CHUNK = 4, 6  # Values of lapse.peer.v1.Type.
@@ -48,7 +49,7 @@ def find_differences(recorded, current, ids, path=""):
         for key, value in recorded.items():
             if key not in current:
                 yield f"{path}.{key} is missing"
-            elif not VARIABLE.fullmatch(key):
+            elif key not in VARIABLE and not (TIMESTAMP_MS.fullmatch(str(value)) and TIMESTAMP_MS.fullmatch(str(current[key]))):
                 yield from find_differences(value, current[key], ids, f"{path}.{key}")
     elif isinstance(recorded, list) and isinstance(current, list) and len(recorded) == len(current):
         for index, pair in enumerate(zip(recorded, current)):
@@ -142,7 +143,8 @@ class Recordings:
 
         if kind_of(recorded) & PERIODIC:
             return
-        recorded.get("pong", {}).pop("revision", None)  # A pong may be sent before or after a concurrent event.
+        if "pong" in recorded:  # Its other fields depend on timing.
+            recorded["pong"] = {"sequence": recorded["pong"]["sequence"]}
         while (current := next((each for each in unmatched if kind_of(each) == kind_of(recorded)), None)) is None:
             message = call.receive()
             self.assertIsNotNone(message, f"{call.path} completed with {call.trailers} instead of sending {recorded}")
