@@ -10,12 +10,15 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "client/console/browser_address.h"
 #include "client/console/feed.h"
 #include "client/console/internal.h"
 #include "client/console/methods.h"
 #include "proto/api/metadata.h"
 
 #define WATCH "/lapse.v1.Grants/Watch"
+#define REQUEST "/lapse.v1.Grants/Request"
+#define SET_TOKEN "/lapse.v1.Grants/SetToken"
 
 struct calls {
     struct methods methods;
@@ -178,6 +181,18 @@ static void dispatch_call(struct exchange *exchange, const struct method *method
         begin_call(exchange, method, &message);
 }
 
+/* Rejects the calls with which a browser could bypass the checks of a shared console (connect.h). */
+static lapse_result check_shared_call(const struct exchange *exchange, const struct method *method, const json_t *json,
+                                      struct lapse_error *error)
+{
+    if (exchange->console->company == NULL)
+        return lapse_ok();
+    if (strcmp(method->call.path, SET_TOKEN) == 0)
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
+                          "a shared console does not forward SetToken; use Connect, or run `lapse token`");
+    return strcmp(method->call.path, REQUEST) == 0 ? browser_address_check_request(exchange, json, error) : lapse_ok();
+}
+
 /* Parses the request from the body of a POST or the URL of a GET, and starts the call. */
 static void serve_method(struct exchange *exchange, const struct method *method)
 {
@@ -188,7 +203,8 @@ static void serve_method(struct exchange *exchange, const struct method *method)
     struct buf bytes;
     struct lapse_error error;
     buf_init(&bytes, LIMIT_MESSAGE_IN);
-    if (lapse_is_ok(method_read(method, text, &bytes, &json, &request_id, &error)))
+    if (lapse_is_ok(method_read(method, text, &bytes, &json, &request_id, &error)) &&
+        lapse_is_ok(check_shared_call(exchange, method, json, &error)))
         dispatch_call(exchange, method, request_id, &bytes);
     else
         exchange_fail(exchange, error.code, error.message);

@@ -201,11 +201,16 @@ struct person *company_find(struct company *company, const struct exchange *exch
     return session->person;
 }
 
-/* The session's key is deleted with the session, so the login cannot be used again. */
+const char *company_subject(struct company *company, const struct exchange *exchange)
+{
+    return session_find(&company->sessions, exchange)->subject;
+}
+
 void company_serve_logout(struct company *company, struct exchange *exchange)
 {
-    session_retire(session_find(&company->sessions, exchange));
-    exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str("{}"));
+    struct session *session = session_find(&company->sessions, exchange);
+    entry_generate_secret(session->id);
+    logout_start(session, exchange);
 }
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */

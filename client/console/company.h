@@ -25,11 +25,14 @@ void company_maintain(struct company *company);
 
 /* Returns the user that the request's cookie identifies (borrowed), or NULL if the browser is not logged in. */
 struct person *company_find(struct company *company, const struct exchange *exchange);
+/* Returns the name of the request's user (borrowed). The browser must be logged in. */
+const char *company_subject(struct company *company, const struct exchange *exchange);
 /* Sets a cookie in the response to a rejected request that had none, so that tabs that log in concurrently share it. */
 void company_set_initial_cookie(struct exchange *exchange);
 void company_serve_login(struct company *company, struct exchange *exchange);
 /* Completes a login with the issuer's response. `code` and `state` are NULL if the request lacks them. */
 void company_serve_session(struct company *company, struct exchange *exchange, const char *code, const char *state);
+/* Invalidates the browser's cookie immediately, and then terminates the login at the cluster (logout.h). */
 void company_serve_logout(struct company *company, struct exchange *exchange);
 
 #endif

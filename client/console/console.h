@@ -3,6 +3,7 @@
  *   browser --HTTP/1.1, loopback--> http.h --> routes.h --+-- pages.h        static pages
  *                                                         +-- entry.h        local console: login codes and token
  *                                                         +-- company.h      shared console: logins and cookies
+ *                                                         +-- connect.h      shared console: database passwords
  *                                                         +-- info.h         the current user and cluster
  *                                                         +-- documents.h    evidence and reports
  *                                                         '-- calls.h, watches.h --liblapse--> any node
@@ -37,6 +38,9 @@ struct console_company {
     const char *login;   /* The address of the cluster's login port. */
     const char *ca_file; /* CA certificates for the login port; NULL for those of the system. */
     const char *issuer;  /* Name of the issuer for logins; NULL if the cluster has only one issuer. */
+    /* The addresses and networks of the reverse proxies whose X-Forwarded-For header is accepted, separated by commas;
+     * NULL for none. */
+    const char *proxies;
 };
 
 struct console_options {

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "client/console/browser_address.h"
 #include "client/console/person.h"
 #include "proto/api/json_call.h"
 
@@ -103,6 +104,11 @@ void info_serve(struct exchange *exchange)
     set_text(info, "endpoints", credentials->endpoints);
     set_member(info, "logged_in", json_boolean(credentials->kind != CONSOLE_CERTIFICATE));
     set_member(info, "can_log_out", json_boolean(credentials->kind == CONSOLE_SESSION));
+    struct browser_address address;
+    if (lapse_is_ok(browser_address_read(exchange, &address, NULL)))
+        set_text(info, "network", address.cidr);
+    else
+        set_member(info, "network", json_null());
     int64_t login_ends_s;
     struct validity validity = person_validity(info->person, &login_ends_s);
     if (validity.until_s != 0)

@@ -4,6 +4,7 @@
 
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
+#include "client/console/browser_address.h"
 #include "client/console/console.h"
 
 /* Selects the runtime directory of a systemd service, or else the directory of the profiles, which is created if
@@ -25,9 +26,10 @@ static lapse_result check_company(const struct console_options *options, struct 
 {
     static const char scheme[] = "https://";
     const char *url = options->company.url, *host = url == NULL ? "" : url + strlen(scheme);
-    if (url == NULL &&
-        (options->company.login != NULL || options->company.ca_file != NULL || options->company.issuer != NULL))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--login, --trust and --issuer require --public URL");
+    if (url == NULL && (options->company.login != NULL || options->company.ca_file != NULL ||
+                        options->company.issuer != NULL || options->company.proxies != NULL))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--login, --trust, --issuer and --proxies require --public URL");
     if (url == NULL)
         return lapse_ok();
     if (strncmp(url, scheme, strlen(scheme)) != 0 || *host == '\0' || strpbrk(host, "/?# @") != NULL)
@@ -38,7 +40,7 @@ static lapse_result check_company(const struct console_options *options, struct 
     if (options->company.login == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "--public needs --login ADDRESS, the address of the cluster's login port");
-    return lapse_ok();
+    return browser_address_validate_proxies(options->company.proxies, error);
 }
 
 static int cmd_console(struct cli *cli)
@@ -60,7 +62,8 @@ static int cmd_console(struct cli *cli)
         .company = {.url = cli_text(cli, "public"),
                     .login = cli_text(cli, "login"),
                     .ca_file = cli_text(cli, "trust"),
-                    .issuer = cli_text(cli, "issuer")},
+                    .issuer = cli_text(cli, "issuer"),
+                    .proxies = cli_text(cli, "proxies")},
         .timeout_ms = (uint32_t)cli_number(cli, "timeout"),
         .directory = directory,
         .lapse_path = lapse_path,

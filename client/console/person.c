@@ -104,24 +104,41 @@ void person_renew(struct person *person)
     nodes_renew(person->nodes);
 }
 
-struct validity person_validity(const struct person *person, int64_t *login_ends_s)
+/* Returns the current certificate, which the caller frees, or NULL if its file cannot be read. */
+static X509 *read_certificate(const struct person *person)
 {
-    struct validity validity = {0, 0};
     struct buf pem;
     X509 *certificate = NULL;
-    *login_ends_s = 0;
     if (lapse_is_ok(pem_file_read(person->credentials.certificate, false, &pem, NULL))) {
         BIO *bio = pem_bio(&pem);
         certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
         BIO_free(bio);
     }
+    buf_free(&pem);
+    return certificate;
+}
+
+struct validity person_validity(const struct person *person, int64_t *login_ends_s)
+{
+    struct validity validity = {0, 0};
+    X509 *certificate = read_certificate(person);
+    *login_ends_s = 0;
     if (certificate != NULL) {
         validity = certificate_validity(certificate);
         *login_ends_s = certificate_login_end(certificate);
     }
     X509_free(certificate);
-    buf_free(&pem);
     return validity;
+}
+
+bool person_key_sha256(const struct person *person, uint8_t digest[32])
+{
+    X509 *certificate = read_certificate(person);
+    if (certificate == NULL)
+        return false;
+    certificate_key_sha256(X509_get0_pubkey(certificate), digest);
+    X509_free(certificate);
+    return true;
 }
 
 void person_explain_error(const struct person *person, struct lapse_error *error)

@@ -38,6 +38,8 @@ void person_renew(struct person *person);
 /* Returns the validity of the current certificate file, and sets `*login_ends_s` to the expiry of its login, or to 0 if
  * it has none. All values are 0 if the file cannot be read. */
 struct validity person_validity(const struct person *person, int64_t *login_ends_s);
+/* Computes the SHA-256 of the user's public key. Returns false if the certificate file cannot be read. */
+bool person_key_sha256(const struct person *person, uint8_t digest[32]);
 /* Replaces the message of an UNAUTHENTICATED error with instructions for this user. Other errors are unchanged. */
 void person_explain_error(const struct person *person, struct lapse_error *error);
 

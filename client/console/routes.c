@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "client/console/connect.h"
 #include "client/console/info.h"
 #include "client/console/internal.h"
 #include "client/console/pages.h"
@@ -149,6 +150,7 @@ static const struct route {
     {MHD_HTTP_METHOD_POST, "/console/login", serve_login, true},
     {MHD_HTTP_METHOD_POST, "/console/session", serve_session, true},
     {MHD_HTTP_METHOD_POST, "/console/logout", serve_logout, false},
+    {MHD_HTTP_METHOD_POST, "/console/connect", connect_serve, false},
     {MHD_HTTP_METHOD_GET, "/console/info", info_serve, false},
     {MHD_HTTP_METHOD_GET, "/console/evidence/", documents_serve_evidence, false},
     {MHD_HTTP_METHOD_GET, "/console/report", documents_serve_report, false},

@@ -197,12 +197,17 @@ static void run_end(struct worker_job *job)
     session_task_free(task);
 }
 
+static bool is_in_use(const struct session *session)
+{
+    return session->busy || atomic_load(&session->logout) == LOGOUT_RUNNING;
+}
+
 /* If the workers' queue is full, the session stays in the table, and sessions_maintain retries. */
 void session_retire(struct session *session)
 {
     struct sessions *sessions = session->sessions;
     session->over = true;
-    if (session->busy)
+    if (is_in_use(session))
         return;
     TAILQ_REMOVE(&sessions->all, session, entry);
     if (!session_submit(session, run_end, NULL, NULL))
@@ -252,13 +257,15 @@ void sessions_maintain(struct sessions *sessions)
     sessions_lock(sessions);
     for (session = TAILQ_FIRST(&sessions->all); session != NULL; session = next) {
         next = TAILQ_NEXT(session, entry);
-        if (session->busy) {
+        if (is_in_use(session)) {
             continue;
-        } else if (session->over || is_expired(session)) {
+        } else if (session->over || is_expired(session) || atomic_load(&session->logout) == LOGOUT_DONE) {
             session_retire(session);
         } else if (session->person != NULL && session->replaced_s == 0 && is_renewal_due(session)) {
             session->busy = true;
             session->busy = session_submit(session, run_renew, NULL, NULL);
+        } else if (logout_is_due(session)) {
+            logout_start(session, NULL);
         }
     }
     sessions_unlock(sessions);

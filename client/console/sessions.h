@@ -6,13 +6,14 @@
  * session replaces the browser's earlier one.
  *
  * Workers run the slow operations: calls to the login port and the issuer, and the cancellation of a user's calls. A
- * session stays in the table while a worker uses it. */
+ * session stays in the table while a worker uses it, and until the cluster has responded to its logout. */
 #ifndef LAPSE_CLIENT_CONSOLE_SESSIONS_H
 #define LAPSE_CLIENT_CONSOLE_SESSIONS_H
 
 #include "base/limits.h"
 #include "client/console/entry.h"
 #include "client/console/exchange.h"
+#include "client/console/logout.h"
 #include "client/console/person.h"
 #include "client/cli/login/login.h"
 #include "base/worker_pool.h"
@@ -28,12 +29,14 @@ struct session {
     struct login_attempt *attempt;
     struct person *person; /* The logged-in user; set in state IN. */
     char subject[LIMIT_PRINCIPAL + 1];
-    int64_t used_ms;         /* CLOCK_BOOTTIME of the last use. */
-    int64_t renew_s, ends_s; /* Unix times of the next certificate renewal, and of the login's expiry. */
-    int64_t attempted_s;     /* Unix time of the last attempt to renew; 0 before the first. */
-    int64_t replaced_s;      /* Unix time at which the same user logged in again in this browser, or 0. */
-    bool busy;               /* A worker thread is using the session. */
-    bool over;               /* The session must be terminated. */
+    int64_t used_ms;                   /* CLOCK_BOOTTIME of the last use. */
+    int64_t renew_s, ends_s;           /* Unix times of the next certificate renewal, and of the login's expiry. */
+    int64_t attempted_s;               /* Unix time of the last attempt to renew; 0 before the first. */
+    int64_t replaced_s;                /* Unix time at which the same user logged in again in this browser, or 0. */
+    int64_t logout_ms;                 /* CLOCK_BOOTTIME at which the last attempt to log out started. */
+    bool busy;                         /* A worker thread is using the session. */
+    bool over;                         /* The session must be terminated. */
+    _Atomic(enum logout_state) logout; /* A thread of liblapse writes this member without holding `gate`. */
 };
 
 struct sessions {

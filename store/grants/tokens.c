@@ -64,7 +64,9 @@ static lapse_result check_rule(struct apply *apply, uint32_t slot)
                           rule_of(&grant, text));
     if (grant.token_sha256.len > 0 && !tokens_has_login_ended(apply->store, slot, apply->now_ms))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "the grant already has a token, and can have only one; request a new grant");
+                          "the grant already has a token, and can have only one; %srequest a new grant",
+                          grant.token_until_ms != 0 ? "log out of the login that obtained it and log in again, or "
+                                                    : "");
     if (tokens_find(apply->store, apply->command->set_token.token_sha256) != 0)
         return lapse_fail(error, LAPSE_ALREADY_EXISTS, "another live grant has this token; generate a new token");
     return lapse_ok();

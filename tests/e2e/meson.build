@@ -35,18 +35,18 @@ e2e_tests = e2e_long + [
   'grant_lifecycle', 'backup', 'reload', 'run', 'connect', 'offers', 'proxy_attacks', 'tutorial', 'long_timeout', 'watch', 'never_late', 'wrong_clocks', 'unavailable_node', 'regions', 'bad_input', 'membership', 'discovery', 'standby', 'barrier', 'exposures', 'command_line', 'executables', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'conformance', 'multipath', 'programs', 'upgrade',
   'apply', 'migration', 'preview_releases', 'no_match', 'plan', 'admin_roles', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'evaluation', 'offboard',
   'certificates', 'incidents', 'provenance', 'policies', 'policy_changes', 'partial_results', 'extend', 'insider', 'verify', 'evidence', 'report', 'probe_results', 'use', 'who', 'governance_calls', 'messages', 'why',
-  'cluster_check', 'intermediate_ca', 'movers', 'responsible', 'login_failover', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'standing']
+  'cluster_check', 'intermediate_ca', 'movers', 'responsible', 'login_failover', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'console_connect', 'standing']
 e2e_tests += ['plan_addresses', 'postgres_setups', 'probe_evidence']
 e2e_folders = {
   'governance': ['agents', 'apply', 'approvals', 'break_glass', 'eligibility', 'evaluation', 'extend', 'governance_calls', 'insider', 'lock_guarantee', 'locks', 'migration', 'no_match',
     'offboard', 'policies', 'policy_changes', 'admin_roles', 'provenance', 'review', 'tokens'],
   'databases': ['connect', 'offers', 'postgres_setups', 'probe_databases', 'provisioner', 'provisioner_mariadb', 'provisioner_program', 'proxy', 'proxy_attacks', 'proxy_outage', 'proxy_proof', 'standing', 'tutorial'],
-  'login': ['after_backup', 'cluster_check', 'console_company', 'intermediate_ca', 'login', 'login_failover', 'login_renewal', 'login_tutorial', 'movers', 'partial_results', 'responsible'],
+  'login': ['after_backup', 'cluster_check', 'console_company', 'console_connect', 'intermediate_ca', 'login', 'login_failover', 'login_renewal', 'login_tutorial', 'movers', 'partial_results', 'responsible'],
   'records': ['audit', 'probe_results', 'evidence', 'report', 'use', 'verify', 'webhooks', 'who'],
 }
 # These tests run without sanitizers, because other sanitized tests cover the same code. The simulator and the store's unit tests cover
 # authorization. Tests that use faketime are also listed, because both faketime and the sanitizers must be the first library loaded.
-e2e_once = ['bench', 'certificates', 'command_line', 'console', 'console_company', 'documents', 'probe_results', 'evidence', 'executables', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'long_timeout', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'messages', 'wrong_clocks'] + e2e_folders['governance']
+e2e_once = ['bench', 'certificates', 'command_line', 'console', 'console_company', 'console_connect', 'documents', 'probe_results', 'evidence', 'executables', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'long_timeout', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'messages', 'wrong_clocks'] + e2e_folders['governance']
 # With -v, unittest prints the reason for each skipped case, which tests/run.py reports.
 foreach name : e2e_tests
   folder = ''

@@ -106,11 +106,13 @@ function Side({ me, at }) {
 
 function Me({ me }) {
   const connected = useValue(live.connected), isOut = useValue(outage);
+  const logOut = useAction(session.logOut);
   return html`
     <div class="me">
       <b>${person(me.name)}</b><span>${me.roles.length > 0 ? me.roles.join(', ') : 'no role'}</span>
       <span class="live ${connected && !isOut ? '' : 'off'}" role="status">${isOut ? 'Not live' : connected ? 'Live' : 'Connecting …'}</span>
-      ${me.can_log_out && html`<${Button} kind="quiet small" onClick=${session.logOut}>Log out<//>`}
+      ${me.can_log_out && html`<${Button} kind="quiet small" busy=${logOut.busy} onClick=${logOut.run}>Log out<//>`}
+      <${Failure} error=${logOut.error} />
     </div>`;
 }
 

@@ -2,6 +2,7 @@
 
 import { html, useState } from './preact.js';
 import { change } from './api.js';
+import { Connect } from './connect.js';
 import { useQuery, useGrants } from './data.js';
 import { useValue } from './observable.js';
 import { awaitsLogin, progress } from './policy.js';
@@ -10,8 +11,8 @@ import { hasRole, info } from './session.js';
 import { deciders, people, person, shown } from './text.js';
 import { ago, duration, moment, now } from './time.js';
 import {
-  Badge, Button, Choice, Command, Countdown, Dialog, Empty, Failure, Field, Icon, Loading, PageHead, Reason, Resource, STATES, notify,
-  shellWord, useAction, useFirst,
+  Badge, Button, Choice, Countdown, Dialog, Empty, Failure, Field, Icon, Loading, PageHead, Reason, Resource, STATES, notify,
+  useAction, useFirst,
 } from './ui.js';
 
 const RECENT = 8;
@@ -98,32 +99,6 @@ function Access({ grant, extension }) {
 function TimeBar({ grant }) {
   const total = grant.deadline_ms - (grant.access_started_ms || grant.activated_ms);
   return html`<progress max=${total} value=${Math.max(0, grant.deadline_ms - now())} aria-hidden="true" />`;
-}
-
-function Connect({ grant, onClose }) {
-  const { response, error } = useQuery('Enforcement/FindPoints', { grant_id: grant.id });
-  const addresses = [...new Set(response?.points?.map(point => point.address))];
-  const others = addresses.filter(address => !address.startsWith('postgresql://'));
-  const isDatabase = others.length < addresses.length;
-  return html`
-    <${Dialog} title="How to connect" onClose=${onClose}>
-      <${Failure} error=${error} />
-      ${!response && !error && html`<${Loading} />`}
-      ${isDatabase && html`<${ConnectToDatabase} grant=${grant} />`}
-      ${others.length > 0 && html`<p>Connect to:</p>${others.map(address => html`<${Command} key=${address} text=${address} />`)}`}
-      ${response && !isDatabase && html`
-        <p>Use ${shown(grant.resource)} as usual. You have access until ${moment(grant.deadline_ms)}, and no further setup is required.</p>`}
-      <div class="buttons end"><${Button} onClick=${onClose}>Close<//></div>
-    <//>`;
-}
-
-function ConnectToDatabase({ grant }) {
-  const action = grant.actions.find(each => each !== 'connect') ?? grant.actions[0];
-  const command = `lapse connect ${shellWord(grant.resource)} --action ${shellWord(action)}`;
-  return html`
-    <p>In a terminal, with <code>psql</code>:</p><${Command} text=${command} />
-    <p>For DBeaver, DataGrip and others:</p><${Command} text=${`${command} --listen 5432`} />
-    <p class="soft">You do not need a password or a server address. Open connections are terminated when your access ends.</p>`;
 }
 
 const MORE = [[15, '15 min'], [30, '30 min'], [60, '1 h'], [120, '2 h']].map(([minutes, text]) => [minutes * 60_000, text]);

@@ -3,7 +3,7 @@
 import { html, useEffect, useLayoutEffect, useState } from './preact.js';
 import { call, change, outage } from './api.js';
 import { useQuery } from './data.js';
-import { awaitsLogin, predictRule, longest, rulesOf } from './policy.js';
+import { awaitsLogin, covers, predictRule, longest, rulesOf } from './policy.js';
 import { go, link } from './route.js';
 import { IN, findDraft, info, keepDraft, state } from './session.js';
 import { count, deciders, plain, shown } from './text.js';
@@ -27,7 +27,7 @@ export function Request({ query }) {
 /** Returns the form's initial values: a draft that survived an expired login, or the values from a "Request again" link. */
 const begin = query => findDraft() ?? ({
   resource: query.get('resource') ?? '', actions: (query.get('actions') ?? '').split(',').filter(Boolean), subject: '',
-  durationMs: 30 * MINUTE, justification: query.get('justification') ?? '', ticket: '', emergency: false,
+  durationMs: 30 * MINUTE, justification: query.get('justification') ?? '', ticket: '', emergency: false, binds: null,
 });
 
 const isComplete = request => request.resource && request.actions.length > 0 && request.durationMs > 0 && request.justification.trim();
@@ -39,10 +39,21 @@ async function findMissing({ resource, actions, emergency }) {
   return lookup.then(found => found.message, () => null);
 }
 
-async function submit(request) {
+/**
+ * Returns whether to bind the grant to the browser's address. Unless the user has chosen, the grant is bound if the rule requires a
+ * network, or if the resource is a database for which the rule allows a password only with a binding.
+ */
+function shouldBind(request, rule, offers) {
+  const isDatabase = offers.some(offer => offer.connectable && covers(request.resource.trim(), offer.resource));
+  const isNeeded = rule?.bind_network || (isDatabase && rule?.token === 'TOKEN_BOUND' && !rule.bind_spiffe_id && !rule.bind_certificate);
+  return Boolean(info.get().network && (request.binds ?? (isNeeded && !request.subject)));
+}
+
+async function submit(request, binds) {
   const { grant } = await change('Grants/Request', {
     subject: request.subject || info.get().name, resource: request.resource.trim(), actions: request.actions,
     justification: request.justification, ticket: request.ticket.trim(), duration_ms: request.durationMs, break_glass: request.emergency,
+    ...(binds && { binding: { networks: [info.get().network] } }),
   });
   notify(awaitsLogin(grant) ? 'Approved. Access starts when the user logs in for the first time'
     : grant.state === 'PENDING' ? 'Request sent. You will have access as soon as it is approved' : `You have access until ${moment(grant.deadline_ms)}`);
@@ -55,21 +66,25 @@ function Form({ rules, query }) {
   useEffect(() => () => state.get() === IN && keepDraft(null), []); // Discard the draft when the user leaves the form, but not after a logout.
   const set = name => value => setRequest(before => ({ ...before, [name]: value }));
   const forecast = predictRule(rules, request);
+  // The resources and actions that enforcement points serve. The page size is fixed.
+  const offers = useQuery('Grants/ListOffers', { page_size: undefined }, { list: 'offers' }).response?.offers ?? [];
+  const binds = shouldBind(request, forecast.rule, offers);
   const what = JSON.stringify([request.resource, request.actions]);
   // The warning that no enforcement point serves the request, as {what, message, isMeant}.
   const [missing, setMissing] = useState({});
   const isMissing = missing.what === what;
   const { run, busy, error } = useAction(async () => {
     const message = !(isMissing && missing.isMeant) && await findMissing(request);
-    return message ? setMissing({ what, message }) : submit(request);
+    return message ? setMissing({ what, message }) : submit(request, binds);
   });
   const isPossible = isComplete(request) && forecast.rule && !forecast.denied;
   return html`
     <form class="split" onSubmit=${run}>
       <div class="form">
-        <${What} rules=${rules} request=${request} set=${set} />
+        <${What} rules=${rules} offers=${offers} request=${request} set=${set} />
         <${HowLong} rule=${forecast.rule} request=${request} set=${set} />
         <${Why} ...${forecast} request=${request} set=${set} />
+        ${info.get().network && html`<${Bind} network=${info.get().network} binds=${binds} onValue=${set('binds')} />`}
         ${isMissing && html`
           <${Failure} error=${missing} />
           <label class="check">
@@ -88,10 +103,8 @@ function Form({ rules, query }) {
 
 // ---- The fields
 
-function What({ rules, request, set }) {
+function What({ rules, offers, request, set }) {
   const allowing = rules.filter(rule => !rule.deny && Boolean(rule.break_glass) === request.emergency);
-  // The resources and actions that enforcement points serve. The page size is fixed.
-  const offers = useQuery('Grants/ListOffers', { page_size: undefined }, { list: 'offers' }).response?.offers ?? [];
   const suggestions = [...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])])].filter(suggestion => suggestion !== '*').sort();
   const served = offers.filter(offer => offer.resource === request.resource.trim()).map(offer => offer.action);
   const about = predictRule(rules, { ...request, actions: [] }).rule;
@@ -150,6 +163,12 @@ function Why({ rule, quicker, request, set }) {
     <${Field} label=${required ? 'Ticket' : 'Ticket (optional)'} spellcheck="false"
       value=${request.ticket} onValue=${set('ticket')} hint=${pattern && html`For example <code>${plain(exampleOf(pattern))}</code>`} />`;
 }
+
+const Bind = ({ network, binds, onValue }) => html`
+  <label class="check">
+    <input type="checkbox" checked=${binds} onChange=${event => onValue(event.target.checked)} />
+    <span><b>Bind to my IP address</b><br /><span class="soft">The access works only from ${network.split('/')[0]}. A policy can require this for a database password</span></span>
+  </label>`;
 
 /** Returns an example that matches a simple ticket pattern: "INC-[0-9]{1,8}" gives "INC-1234". */
 function exampleOf(pattern) {

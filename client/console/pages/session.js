@@ -81,7 +81,8 @@ function takeFromAddress() {
   return code !== null ? { login: code } : query;
 }
 
-const posted = message => ({ method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(message) });
+/** Returns the fetch() options that post a message as JSON. */
+export const posted = message => ({ method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(message) });
 
 /** Exchanges a local login code for a token, or the identity provider's code for a cookie. */
 async function exchange(proof) {
@@ -142,8 +143,12 @@ export async function logIn() {
   location.assign((await response.json()).url);
 }
 
+/** Logs out. If the cluster does not confirm that the login's sessions are terminated, the login page shows a warning. */
 export async function logOut() {
-  await authenticatedFetch('/console/logout', posted({}));
+  const response = await authenticatedFetch('/console/logout', posted({}));
+  if (!response.ok) throw await errorOf(response);
+  const { warning } = await response.json();
+  entry.set({ ...entry.get(), error: warning ? new CallError('unknown', warning) : null });
   tabs.postMessage({ isOther: true });
   keepDraft(null);
   forget(true);

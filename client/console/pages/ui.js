@@ -148,13 +148,13 @@ export function Choice({ label, options, isChosen, onValue, several = false }) {
 }
 
 /** A modal dialog. Escape or a click outside closes it, and the browser keeps the focus inside. */
-export function Dialog({ title, onClose, children }) {
+export function Dialog({ title, onClose, ignoresBackdrop = false, children }) {
   const dialog = useRef();
   useLayoutEffect(() => {
     dialog.current.showModal();
     return () => dialog.current?.close();
   }, []);
-  const onClick = event => event.target === dialog.current && onClose();
+  const onClick = event => event.target === dialog.current && !ignoresBackdrop && onClose();
   return html`
     <dialog ref=${dialog} aria-label=${title} onClose=${onClose} onClick=${onClick}>
       <div class="dialog-body"><h2>${title}</h2>${children}</div>

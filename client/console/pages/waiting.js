@@ -126,6 +126,7 @@ export function RequestDetails({ grant, description, unusual, isOver = false }) 
     ['Task', grant.task_id && html`<a href=${link('agents', grant.task_id)}>all requests of this task</a>`],
     ['Requested via', grant.requested_via && shown(grant.requested_via)],
     ['Ticket', grant.ticket && shown(grant.ticket)],
+    ['Bound to', grant.binding?.networks?.length > 0 && shown(grant.binding.networks.join(', '))],
     ['Extends', grant.extends && html`<a href=${link('request', grant.extends)}>another grant</a>`],
     ['Rule description', description && shown(description)],
     ['Rule', grant.policy ? html`${shown(grant.rule)}<span class="soft"> of ${shown(grant.policy)}</span>` : 'none: no policy exists'],

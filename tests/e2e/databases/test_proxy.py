@@ -36,8 +36,8 @@ GRANT SELECT ON orders TO orders_read, orders_write; GRANT UPDATE ON orders TO o
 
 
 class Proxy(Process):
-    def __init__(self, test, name="proxy", port=None, lease_ms=None, point="", **settings):
-        self.point = point
+    def __init__(self, test, name="proxy", port=None, lease_ms=None, point="", identity="proxy1", is_advertised=False, **settings):
+        self.point, self.identity, self.is_advertised = point, identity, is_advertised
         self.lease = f"lease-ms = {lease_ms}" if lease_ms else ""
         self.port, self.metrics_port = port or free_ports(1)[0], free_ports(1)[0]
         self.cluster, self.server, self.dir = test.cluster, test.server, test.cluster.dir
@@ -45,7 +45,7 @@ class Proxy(Process):
         super().__init__(name, self.dir, LAPSE, "proxy", "--config", self.write(name, settings))
 
     def write(self, name, settings):
-        certificate, key, ca_file = self.cluster.pki.files("proxy1")
+        certificate, key, ca_file = self.cluster.pki.files(self.identity)
         lines = {"resource": RESOURCE, "server": f"unix:{self.server.socket}", "database": "postgres", "role.read": "orders_read",
                  "role.write": "orders_write", "statements": self.statements, **settings}
         if "ca_file" in lines:
@@ -64,6 +64,7 @@ id = {name}
 listen = 127.0.0.1:{self.metrics_port}
 [proxy]
 listen = 127.0.0.1:{self.port}
+{f"address = postgresql://localhost:{self.port}" if self.is_advertised else ""}
 [database orders]
 """ + "".join(f"{key} = {value}\n" for key, value in lines.items()))
         return path

@@ -24,11 +24,11 @@ REQUEST = {"subject": "user:dev1", "resource": "db/prod/orders", "actions": ["re
 class Browser:
     """Simulates a browser with one cookie, which it sends with the requests of the console's own pages."""
 
-    def __init__(self, test):
-        self.test, self.cookie = test, None
+    def __init__(self, test, address="127.0.0.1"):
+        self.test, self.address, self.cookie = test, address, None
 
     def send(self, method, path, body=None, cookie=True, **headers):
-        connection = http.client.HTTPSConnection("localhost", self.test.https_port, timeout=180, context=self.test.tls)
+        connection = http.client.HTTPSConnection("localhost", self.test.https_port, timeout=180, context=self.test.tls, source_address=(self.address, 0))
         headers = {"Origin": self.test.url, "Content-Type": "application/json", **{name.replace("_", "-"): value for name, value in headers.items()}}
         if cookie and self.cookie:
             headers["Cookie"] = self.cookie
@@ -70,13 +70,17 @@ class Browser:
 
 
 @unittest.skipUnless(shutil.which("nginx"), "nginx is not installed")
-class Company(unittest.TestCase):
-    lifetimes = {"certificate": "10s"}  # The certificate is renewed after five seconds.
+class SharedConsole(unittest.TestCase):
+    """Provides an identity provider, a cluster, and a shared console behind nginx."""
+
+    lifetimes = {}  # Additional settings of the issuer.
+    cluster_options = {}
+    console_flags = ()
 
     @classmethod
     def setUpClass(cls):
         cls.issuer = cls.enterClassContext(Issuer())
-        cls.cluster = cls.enterClassContext(LoginCluster())
+        cls.cluster = cls.enterClassContext(LoginCluster(**cls.cluster_options))
         cls.cluster.apply_issuer(cls.issuer, **cls.lifetimes)
         cls.cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         cls.cluster.said("operator", "cluster", "roles", "set", "group:dba", "approver", "--yes")
@@ -108,9 +112,20 @@ class Company(unittest.TestCase):
     def start_console(cls):
         cls.starts = getattr(cls, "starts", 0) + 1
         console = Process(f"console{cls.starts}", cls.cluster.dir, "env", f"RUNTIME_DIRECTORY={cls.files}", LAPSE, "console", "--listen", f"127.0.0.1:{cls.http_port}",
-                          "--public", cls.url, "--login", f"127.0.0.1:{cls.cluster.login_ports[0]}", "--trust", cls.cluster.pki.dir / "ca.pem").start()
+                          "--public", cls.url, "--login", f"127.0.0.1:{cls.cluster.login_ports[0]}", "--trust", cls.cluster.pki.dir / "ca.pem", *cls.console_flags).start()
         eventually("the console is ready", lambda: "the console is ready" in console.log())
         return console
+
+
+class Company(SharedConsole):
+    lifetimes = {"certificate": "10s"}  # The certificate is renewed after five seconds.
+
+    def test_forwarded_address_is_ignored_unless_proxies_are_listed(self):
+        dev = Browser(self).log_in("dev1")
+        self.assertIsNone(dev.ask("GET", "/console/info")[1]["network"])
+        status, refusal = dev.call("Grants/Request", **REQUEST, binding={"networks": ["127.0.0.1/32"]})
+        self.assertEqual(status, 400)
+        self.assertIn("not a listed reverse proxy", refusal["message"])
 
     def test_each_user_acts_under_their_own_identity(self):
         dev, dba = Browser(self).log_in("dev1"), Browser(self).log_in("dba1", ["dba"])
@@ -191,7 +206,8 @@ class Company(unittest.TestCase):
 
     def test_invalid_usage_is_explained(self):
         for flags, words in ((["--public", "http://console.example.org"], "https://console.example.org"), (["--public", "https://a/b"], "without a path"),
-                             (["--public", "https://console.example.org"], "--login"), (["--login", "login.example.org"], "--public")):
+                             (["--public", "https://console.example.org"], "--login"), (["--login", "login.example.org"], "--public"),
+                             (["--public", "https://a", "--login", "b", "--proxies", "127.0.0.1,nginx"], "expected IP addresses")):
             self.assertIn(words, self.cluster.said("dev1", "console", *flags, code=64))
 
 

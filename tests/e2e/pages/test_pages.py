@@ -19,6 +19,7 @@ import test_console_company as company
 from approvers import Queue  # noqa: F401
 from attacker import AttackerPage
 from case import Accessible, Pages, write_policy
+from connect import Connect  # noqa: F401
 from harness import LAPSE, LONG_LEASES, ROOT, eventually, grpc, messages, principal, refused
 from login_cluster import Issuer, LoginCluster, Person, alone
 from exposures import Exposures  # noqa: F401
@@ -474,12 +475,8 @@ class Access(Pages):
         dev.sees_no_more("Your login has ended")
 
 
-class BehindNginx(Accessible):
+class BehindNginx(company.SharedConsole, Accessible):
     """Tests the same pages behind nginx, where users log in through the browser."""
-    setUpClass = classmethod(company.Company.setUpClass.__func__)
-    start_console = classmethod(company.Company.start_console.__func__)
-    is_open = classmethod(company.Company.is_open.__func__)
-    lifetimes = {}  # These tests need no renewal, and a late renewal must not disturb them.
 
     def test_external_link_reaches_its_target_after_the_login(self):
         self.issuer.people["dev1"], self.issuer.person = {"preferred_username": "dev1"}, "dev1"

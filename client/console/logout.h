@@ -1,0 +1,24 @@
+/* Terminates the login of a shared console's session at the cluster, which also invalidates the passwords that the
+ * login obtained and terminates their database sessions.
+ *
+ *   NONE --logout_start--> RUNNING --logged out, or no login--> DONE
+ *                            ^  |
+ *               logout_start |  | no response, or the user is locked
+ *                            DUE <'
+ */
+#ifndef LAPSE_CLIENT_CONSOLE_LOGOUT_H
+#define LAPSE_CLIENT_CONSOLE_LOGOUT_H
+
+#include "client/console/exchange.h"
+
+enum logout_state { LOGOUT_NONE, LOGOUT_RUNNING, LOGOUT_DUE, LOGOUT_DONE };
+
+struct session;
+
+/* Starts an attempt. `exchange` (may be NULL) is suspended until the attempt has finished. Its response is {} if the
+ * termination of all sessions is confirmed, and otherwise has the member "warning". Call it with `gate` held. */
+void logout_start(struct session *session, struct exchange *exchange);
+/* Returns whether an attempt has failed and should be retried now. Call it with `gate` held. */
+bool logout_is_due(const struct session *session);
+
+#endif
