@@ -38,7 +38,7 @@ say() {
 
 # Prints the comment at the top of the script as its help.
 usage() {
-  sed -n '2,/^[^#]/{/^#/s/^# \{0,1\}//p}' "$0"
+  sed -n '2,/^[^#]/{/^#/s/^# \{0,1\}//p;}' "$0"
 }
 
 # Redraws the progress line of run_step until this function's process is killed. show_progress LOG TITLE START

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Usage: tests/machines/test_packages.sh [--repository | --image] [DIR]
+# Usage: tests/machines/test_packages.sh [--repository] [DIR]
 #
 # Installs the packages in DIR (default: build-packages, the output of scripts/package) on a fresh Debian 12, and runs the commands of
 # docs/guides/tutorial-*.md unchanged. Then it upgrades, removes and purges the packages. The machine is a container (see
-# tests/machines/machines.sh). The script requires root and takes several minutes. It first tests the image under podman and the apt repository. An
-# option selects only one of those two tests.
+# tests/machines/machines.sh). The script requires root and takes several minutes. It first tests the apt repository, and with --repository
+# nothing else.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
@@ -12,27 +12,13 @@ set -euo pipefail
 only=''
 case ${1:-} in
 --help | -h) usage; exit 0 ;;
---repository | --image) only=$1; shift ;;
+--repository) only=$1; shift ;;
 -*) die "unknown option \"$1\"; try tests/machines/test_packages.sh --help" ;;
 esac
 dir=$(realpath "${1:-$root/build-packages}")
 
 machines_begin "$dir" fresh
-[ -e "$dir/apt/InRelease" ] && [ -e "$dir/lapse-image.tar" ] || die "$dir lacks the repository or the image; build them: scripts/package"
-
-if [ "$only" != --repository ]; then
-  say "the image: agent, proxy and gateway under podman"
-  mapfile -t missing < <(missing_packages podman runc nginx postgresql)
-  [ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
-  mkdir -p "$work"/build/{client,node,tests} "$work/again"
-  cp "$dir"/lapse_*.deb "$work/again"
-  "$root/scripts/image" "$work/again"
-  cmp "$work/again/lapse-image.tar" "$dir/lapse-image.tar" || die "the same files gave another image; if libraries were upgraded since, run scripts/image"
-  dpkg-deb --fsys-tarfile "$dir"/lapse_*.deb | tar -C "$work/build/client" --strip-components 3 -x ./usr/bin
-  dpkg-deb --fsys-tarfile "$dir"/lapse-server_*.deb | tar -C "$work/build/node" --strip-components 3 -x ./usr/sbin/lapsed
-  LAPSE_BUILD=$work/build LAPSE_IMAGE=$dir/lapse-image.tar /usr/bin/python3 "$root/tests/e2e/test_image.py"
-  [ -z "$only" ] || exit 0
-fi
+[ -e "$dir/apt/InRelease" ] || die "$dir lacks the repository; build it: scripts/package"
 
 say "the packages contain every file that the documents mention"
 for package in "$work"/packages/*.deb; do

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Runs the image from scripts/image under podman, with the commands of docs/getting-started/install.md and a real cluster, PostgreSQL and nginx.
+"""Runs the image `lapse` with the sidecar commands of docs/getting-started/containers.md, against a real cluster, PostgreSQL and nginx.
 
-tests/machines/test_packages.sh runs this test as root. LAPSE_IMAGE is the path of the image file."""
+tests/containers/run.sh builds the image and runs this test."""
 
 import http.server
 import json
@@ -16,7 +16,7 @@ import sys
 import threading
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parent / "servers"))
+sys.path += [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("e2e", "e2e/servers")]
 
 import postgres
 from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, Cluster, eventually, free_ports, run
@@ -42,20 +42,15 @@ class Tool(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class Image(unittest.TestCase):
+class Sidecars(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
         cls.dir = cls.cluster.dir
         cls.cluster.pki.issue("point", "workload/proxy1", ["127.0.0.1"])
-        # Use separate storage, so that the machine's containers are not affected, and limits that every machine accepts. Use runc, because crun
-        # rejects cgroups version 1.
-        (cls.dir / "storage.conf").write_text(f'[storage]\ndriver = "vfs"\ngraphroot = "{cls.dir}/containers"\nrunroot = "{cls.dir}/run"\n')
-        (cls.dir / "containers.conf").write_text('[containers]\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n[engine]\nruntime = "runc"\n')
-        os.environ.update(CONTAINERS_STORAGE_CONF=str(cls.dir / "storage.conf"), CONTAINERS_CONF=str(cls.dir / "containers.conf"))
-        cls.addClassCleanup(run, "podman", "volume", "rm", "--all")
-        load, cls.options, *cls.commands = re.search(r"(?s)## Sidecars.*?```bash\n(.*?)```", (ROOT / "docs/getting-started/install.md").read_text())[1].splitlines()
-        cls.image = run("bash", "-euc", f"{load}; echo $IMAGE", cwd=pathlib.Path(os.environ["LAPSE_IMAGE"]).parent).stdout.strip()
+        cls.addClassCleanup(run, "podman", "volume", "rm", "--force", "lapse-log", "lapse-agent", "lapse-root")
+        page = (ROOT / "docs/getting-started/containers.md").read_text()
+        cls.options, *cls.commands = re.search(r"(?s)## Sidecars.*?```bash\n(.*?)```", page)[1].splitlines()
 
     def sidecar(self, name, changes, places=(), options=("", ""), owner=USER):
         """Starts a sidecar as documented, with the settings that `--example` prints.
@@ -75,7 +70,7 @@ class Image(unittest.TestCase):
         for there, here in {"/etc/lapse": etc, **dict(places)}.items():
             script = script.replace(f"--volume {there}:", f"--volume {here}:")
         self.addCleanup(run, "podman", "rm", "--force", "--time", 0, "--ignore", name)
-        run("bash", "-euc", script, env={**os.environ, "IMAGE": self.image})
+        run("bash", "-euc", script)
 
         def decides():
             log = run("podman", "logs", name)
@@ -91,12 +86,6 @@ class Image(unittest.TestCase):
         run("podman", "stop", "--time", WAIT_TIMEOUT_S, name)
         self.assertEqual(self.inspect(name, "ExitCode"), "0")
         run("podman", "rm", name)
-
-    def test_it_runs_as_non_root_has_no_shell_and_propagates_exit_codes(self):
-        self.assertEqual(run("podman", "image", "inspect", "--format", "{{.Config.User}}", self.image).stdout.strip(), f"{USER}:{USER}")
-        start = ("podman", "run", "--rm", "--network", "host")
-        self.assertEqual(run(*start, "--entrypoint", "/bin/sh", self.image, check=False).returncode, 127)
-        self.assertEqual(run(*start, self.image, "nonsense", check=False).returncode, 64)
 
     def test_the_proxy_ends_sessions_also_when_it_is_killed(self):
         server = self.enterContext(postgres.Postgres())

@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# Usage: tests/containers/run.sh [TEST-FILE [UNITTEST-ARGUMENT...]]
+#
+# Tests the images, Compose and the quickstart's container under Podman, with the commands of docs/getting-started/containers.md.
+# The script requires root. Its first run creates the base images and compiles Lapse, which takes several minutes (see images.sh).
+set -euo pipefail
+. "$(dirname "$0")/../../scripts/lib.sh"
+. "$(dirname "$0")/images.sh"
+
+case ${1:-} in
+--help | -h) usage; exit 0 ;;
+-*) die "unknown option \"$1\"; see tests/containers/run.sh --help" ;;
+esac
+
+images_begin
+mapfile -t missing < <(missing_packages podman-compose nginx postgresql)
+[ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
+
+# The tests have no network access, so this step fills the layer cache for the builds that they run.
+log=$images_cache/build.log
+: >"$log"
+run_step "$log" "Building the substitute for the PostgreSQL image" images_build_postgres
+run_step "$log" "Building the image lapse" images_build enforcement localhost/lapse
+run_step "$log" "Building the image lapse-demo" images_build demo localhost/lapse-demo
+
+# In a network namespace, Podman does not change the machine's firewall, and the documented ports are free.
+run_tests() {
+  BASE_IMAGE=$base_image POSTGRES_IMAGE=$postgres_image \
+    unshare --net sh -c 'ip link set lo up && exec "$@"' sh /usr/bin/python3 "$@" --verbose
+}
+if [ $# -gt 0 ]; then
+  run_tests "$@"
+else
+  for file in "$root"/tests/containers/test_*.py; do run_tests "$file"; done
+fi
