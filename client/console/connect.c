@@ -4,6 +4,9 @@
 #include "client/console/connect.h"
 
 #include <openssl/crypto.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -84,6 +87,27 @@ static lapse_result set_token(struct connect *connect, struct lapse_error *error
 
 /* --- The connection settings -------------------------------------------------------------------------------------- */
 
+/* Returns a new string with the CA certificates that can issue server certificates, or NULL if there is none. This omits
+ * the login CA, which a database client does not need, and whose name constraints Java cannot parse. */
+static json_t *select_server_cas(const struct buf *pem)
+{
+    BIO *in = pem_bio(pem), *out = BIO_new(BIO_s_mem());
+    X509 *certificate;
+    char *text;
+    CHECK(out != NULL);
+    while ((certificate = PEM_read_bio_X509(in, NULL, pem_no_passphrase, NULL)) != NULL) {
+        if (X509_check_purpose(certificate, X509_PURPOSE_SSL_SERVER, 1) > 0)
+            CHECK(PEM_write_bio_X509(out, certificate) == 1);
+        X509_free(certificate);
+    }
+    ERR_clear_error(); /* OpenSSL reports the end of the input as an error. */
+    const long len = BIO_get_mem_data(out, &text);
+    json_t *selected = len > 0 ? json_stringn(text, (size_t)len) : NULL;
+    BIO_free(in);
+    BIO_free(out);
+    return selected;
+}
+
 static lapse_result build_response(struct connect *connect, const struct lapse_points_found *found,
                                    struct lapse_error *error)
 {
@@ -95,9 +119,8 @@ static lapse_result build_response(struct connect *connect, const struct lapse_p
                           "`address` in the proxy's configuration",
                           connect->database);
     lapse_result result = pem_file_read(connect->exchange->person->credentials.ca_file, false, &pem, error);
-    if (lapse_is_ok(result) &&
-        json_object_set_new(connect->response, "ca_certificate", json_stringn((const char *)pem.data, pem.len)) != 0)
-        result = lapse_fail(error, LAPSE_INTERNAL, "the cluster's CA certificate is not valid PEM");
+    if (lapse_is_ok(result) && json_object_set_new(connect->response, "ca_certificate", select_server_cas(&pem)) != 0)
+        result = lapse_fail(error, LAPSE_INTERNAL, "the cluster has no CA certificate for servers; inform an operator");
     buf_free(&pem);
     return result;
 }

@@ -145,7 +145,8 @@ class Passwords(ConnectCase):
             "psql": f'psql "postgresql://read@{server}?sslmode=verify-full&sslrootcert=lapse-ca.pem"',
             "jdbc": f"jdbc:postgresql://{server}?user=read&sslmode=verify-full&sslrootcert=lapse-ca.pem",
             "host": "localhost", "port": str(self.proxy.port), "database": RESOURCE, "user": "read", "ca_file": "lapse-ca.pem",
-            "ca_certificate": (self.cluster.pki.dir / "ca.pem").read_text(),
+            # Java cannot load a file that contains the login CA.
+            "ca_certificate": (self.cluster.pki.dir / "ca.pem").read_text().removesuffix((self.cluster.pki.dir / "login-ca.pem").read_text()),
             "expires_ms": self.cluster.grants("operator", "Get", grant_id=grant).grant.deadline_ms})
         status, refusal = dev.ask("POST", "/console/connect", {"grant_id": grant, "create_password": True})
         self.assertEqual((status, "already has a token" in refusal["message"]), (400, True))
