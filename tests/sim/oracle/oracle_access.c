@@ -439,8 +439,9 @@ static void check_token_set(struct governance_model *model, const struct store_e
 {
     struct slice token = event->grant->token_sha256;
     model->counts.tokens++;
-    if (seen->has_token || token.len != sizeof(seen->token)) {
-        fail_event(model, event, "the grant already has a token, or the event sets none");
+    bool has_valid_token = seen->has_token && !login_of_token_has_ended(model, seen, event->revision, event->time_ms);
+    if (has_valid_token || token.len != sizeof(seen->token)) {
+        fail_event(model, event, "the grant already has a valid token, or the event sets none");
         return;
     }
     for (uint32_t i = 0; i < model->n_grants; i++) {
@@ -453,6 +454,11 @@ static void check_token_set(struct governance_model *model, const struct store_e
     if (event->grant->token_rule == TOKEN_RULE_FORBIDDEN ||
         is_locked(model, event, event->grant->subject, event->grant->resource)) {
         fail_event(model, event, "the grant's rule or a lock forbids a token");
+    }
+    const struct slice login = event->grant->token_login_key;
+    seen->is_token_of_login = login.len > 0 && login_find(model, login) != NULL;
+    if (seen->is_token_of_login) {
+        memcpy(seen->token_login, login.data, login.len);
     }
     seen->has_token = true;
     memcpy(seen->token, token.data, token.len);

@@ -501,6 +501,8 @@ void governance_model_allowed(struct governance_model *model, const struct store
     model->counts.token_checks++;
     if (seen == NULL || !seen->has_token || memcmp(seen->token, query->token_sha256.data, sizeof(seen->token)) != 0) {
         sim_fail(model->sim, G, "a check with a token is allowed by a grant that has a different token");
+    } else if (login_of_token_has_ended(model, seen, store_revision(store), time_ms)) {
+        sim_fail(model->sim, G, "a check allows the token of an ended login");
     }
 }
 

@@ -42,6 +42,8 @@ struct governed_grant_seen {
     uint32_t n_approvals;
     bool has_token;
     uint8_t token[32];
+    bool is_token_of_login; /* The login with the key `token_login` has set the token. */
+    uint8_t token_login[LOGIN_KEY_BYTES];
 };
 
 struct seen_login {
@@ -114,6 +116,9 @@ bool login_in_group(const struct governance_model *model, struct slice principal
 bool login_is_unseen(const struct governance_model *model, const struct grant *grant);
 /* Checks the roles that users have through their groups, on a node that has applied all entries. */
 void login_check_roles(struct governance_model *model, uint32_t place, const struct store *store);
+/* Returns whether a login has set the grant's token, and is invalid at `time_ms`, immediately after `revision`. */
+bool login_of_token_has_ended(const struct governance_model *model, const struct governed_grant_seen *grant,
+                              uint64_t revision, int64_t time_ms);
 /* Verifies an allowed access check that presented `key`, which may be empty. */
 void login_allowed(struct governance_model *model, const struct store *store, struct slice key, int64_t time_ms);
 

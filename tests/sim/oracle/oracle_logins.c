@@ -28,6 +28,13 @@ static bool is_login_valid(const struct seen_login *login, uint64_t revision, in
     return (login->ended == 0 || login->ended > revision) && time_ms < login->until_ms;
 }
 
+bool login_of_token_has_ended(const struct governance_model *model, const struct governed_grant_seen *grant,
+                              uint64_t revision, int64_t time_ms)
+{
+    return grant->is_token_of_login &&
+           !is_login_valid(login_find(model, slice_of(grant->token_login, LOGIN_KEY_BYTES)), revision, time_ms);
+}
+
 /* --- The history --- */
 
 static void record_login(struct governance_model *model, const struct store_event *event)
