@@ -46,6 +46,7 @@ static lapse_result check_company(const struct console_options *options, struct 
 static int cmd_console(struct cli *cli)
 {
     char directory[PROFILE_PATH_SIZE], lapse_path[PATH_MAX];
+    const char *proxies = cli_text(cli, "proxies");
     struct lapse_error error;
     cli_executable_path("lapse", lapse_path);
     const struct console_options options = {
@@ -63,7 +64,7 @@ static int cmd_console(struct cli *cli)
                     .login = cli_text(cli, "login"),
                     .ca_file = cli_text(cli, "trust"),
                     .issuer = cli_text(cli, "issuer"),
-                    .proxies = cli_text(cli, "proxies")},
+                    .proxies = proxies != NULL && strcmp(proxies, "none") == 0 ? NULL : proxies},
         .timeout_ms = (uint32_t)cli_number(cli, "timeout"),
         .directory = directory,
         .lapse_path = lapse_path,

@@ -9,7 +9,7 @@ static const struct cli_flag console_flags[] = {
     {.name = "login", .value = "ADDRESS", .kind = CLI_TEXT, .help = "with --public: the cluster's login port, or several separated by commas"},
     {.name = "trust", .value = "FILE", .kind = CLI_FILE, .help = "with --public: the CA certificates to trust for the login port, PEM (default: the system's CA certificates)"},
     {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .help = "with --public: the issuer through which users log in, if the cluster has several"},
-    {.name = "proxies", .value = "ADDRESSES", .kind = CLI_TEXT, .help = "with --public: the IP addresses or networks, separated by commas, of the reverse proxies whose X-Forwarded-For header the console accepts (default: none)"},
+    {.name = "proxies", .value = "ADDRESSES", .kind = CLI_TEXT, .help = "with --public: the IP addresses or networks, separated by commas, of the reverse proxies whose X-Forwarded-For header the console accepts, or \"none\" (the default)"},
     END};
 EXAMPLES(console_examples) = {
     {"open the console in the browser", "lapse console", DEV, NULL, -1},

@@ -15,7 +15,7 @@ import urllib.request
 
 from login_cluster import Issuer, LoginCluster  # Import this module first, because it sets the module path.
 
-from harness import LAPSE, eventually, free_ports
+from harness import LAPSE, ROOT, eventually, free_ports
 from proxies import Process, shipped, write_nginx
 
 REQUEST = {"subject": "user:dev1", "resource": "db/prod/orders", "actions": ["read"], "justification": "order 4711 hangs", "duration_ms": 600_000}
@@ -119,6 +119,8 @@ class SharedConsole(unittest.TestCase):
 
 class Company(SharedConsole):
     lifetimes = {"certificate": "10s"}  # The certificate is renewed after five seconds.
+    # Use the default of the systemd unit, so that the console must accept that value.
+    console_flags = ("--proxies", re.search("^Environment=CONSOLE_PROXIES=(.*)", (ROOT / "dist/lapse-console.service").read_text(), re.M)[1])
 
     def test_forwarded_address_is_ignored_unless_proxies_are_listed(self):
         dev = Browser(self).log_in("dev1")
