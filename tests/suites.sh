@@ -32,6 +32,7 @@ suite console    --all   'build npm'   'The console in Chromium' tests/e2e/pages
 suite login      --all   'build npm'   'Logins with Chromium and two OpenID providers' tests/e2e/login/providers/run.sh
 suite postgres18 --all   'build'       'The database tests on PostgreSQL 18, whose programs must be in PATH' tests/e2e/databases/run_postgres18.sh
 suite containers --all   'root build'  'The images, Compose and the quickstart under Podman' tests/containers/run.sh
+suite kubernetes --all   'root build'  'The Helm chart on Kubernetes, whose programs must be in PATH' tests/kubernetes/run.sh
 suite site       --all   'build'       'The documentation site builds and its links resolve' scripts/site
 suite archive    --all   'root build'  'The relocatable archive on Debian 13 and with only BusyBox' tests/archive/run.sh
 suite packages   --all   'root debs'   'Packages, apt repository and tutorial on a fresh machine' tests/machines/test_packages.sh

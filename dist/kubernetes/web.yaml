@@ -2,7 +2,7 @@
 #
 # A token is bound to the first key that presents it. The key is therefore stored in an emptyDir, which survives when a
 # container restarts with the same token. The "login" container logs in before the other containers start, and again
-# after Kubernetes renews the token.
+# after Kubernetes renews the token. For a pod that enforces access instead of requesting it, see agent.yaml.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,0 +1,1 @@
+../../../monitoring/lapse-alerts.yml

@@ -1,0 +1,47 @@
+{{- /* The alerts and the dashboard depend on the labels "job" and "cluster". */}}
+{{- define "lapse.scrape" -}}
+relabelings:
+  - {action: replace, targetLabel: job, replacement: {{ last . }}}
+  - {action: replace, targetLabel: cluster, replacement: {{ (first .).Release.Name | quote }}}
+  - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+{{- end }}
+
+{{- define "lapse.monitoringMetadata" -}}
+{{- $root := first . -}}
+name: {{ $root.Release.Name }}-{{ last . }}
+namespace: {{ $root.Release.Namespace | quote }}
+labels: {{ merge (include "lapse.labels" (list $root "monitoring") | fromYaml) $root.Values.monitoring.labels | toJson }}
+{{- end }}
+
+{{- if .Values.monitoring.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{- include "lapse.monitoringMetadata" (list . "nodes") | nindent 2 }}
+spec:
+  selector:
+    matchLabels: {{- include "lapse.selector" (list . "node") | nindent 6 }}
+  podMetricsEndpoints:
+    - port: metrics
+      {{- include "lapse.scrape" (list . "lapse-nodes") | nindent 6 }}
+{{- range $name, $agent := .Values.agents }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{- include "lapse.monitoringMetadata" (list $ (print "agent-" $name)) | nindent 2 }}
+spec:
+  namespaceSelector:
+    matchNames: [{{ $agent.namespace | default $.Release.Namespace | quote }}]
+  selector:
+    matchLabels: {lapse-agent: {{ $.Release.Name }}-agent-{{ $name }}}
+  podMetricsEndpoints:
+    - port: lapse-metrics
+      {{- include "lapse.scrape" (list $ "lapse-points") | nindent 6 }}
+{{- end }}
+{{- if .Values.monitoring.alerts }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata: {{- include "lapse.monitoringMetadata" (list . "alerts") | nindent 2 }}
+spec: {{- .Files.Get "files/lapse-alerts.yml" | nindent 2 }}
+{{- end }}
+{{- end }}

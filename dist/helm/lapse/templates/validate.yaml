@@ -1,0 +1,22 @@
+{{- /* The checks for which values.schema.json cannot give a useful message. */ -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" .Release.Name) }}
+{{- fail "the release name is also the name of the cluster: use at most 40 characters from a-z, 0-9 and '-', and start with a letter" }}
+{{- end }}
+{{- if not .Values.trustDomain }}
+{{- fail "trustDomain is not set: set it to the SPIFFE trust domain of your certificates, such as example.org" }}
+{{- end }}
+{{- if not .Values.image.repository }}
+{{- fail "image.repository is not set: build the target \"node\" of dist/containers/Containerfile, push it to your registry, and set its name" }}
+{{- end }}
+{{- if and .Values.tls.certManager.enabled (not .Values.tls.certManager.issuerRef.name) }}
+{{- fail "tls.certManager.issuerRef.name is not set: name the issuer that signs with Lapse's CA" }}
+{{- end }}
+{{- with .Values.config.node }}
+{{- fail "config.node cannot be set, because the chart and lapse-nodes manage the node ID, the data directory and the join list" }}
+{{- end }}
+{{- range $listener, $port := dict "client" 7400 "peer" 7401 "http" 7402 }}
+{{- $address := dig "listen" $listener "" $.Values.config | toString }}
+{{- if and $address (not (hasSuffix (print ":" $port) $address)) }}
+{{- fail (printf "config.listen.%s is %s, but the chart requires port %d" $listener $address $port) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,111 @@
+# The settings of the chart. See docs/operations/kubernetes.md.
+
+# The SPIFFE trust domain of all certificates, such as example.org. Required.
+trustDomain: ""
+
+# The settings that `lapse-nodes init` uses when it creates the cluster. Later changes have no effect on the cluster.
+init:
+  # The path of the first operator's SPIFFE ID.
+  operator: user/operator
+  # The contents of recovery.pub from `lapse pki recovery-key`. The key cannot be added later.
+  recoveryKey: ""
+
+image:
+  # The image that was built from the target "node" of dist/containers/Containerfile. Required.
+  repository: ""
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # The names of Secrets with registry credentials.
+  pullSecrets: []
+
+# Node N reads tls.crt, tls.key and ca.crt from the Secret RELEASE-node-N.
+tls:
+  # The pods mount the Secrets of all node IDs up to this one, if they exist. Each replacement of a node uses one more ID.
+  # A change restarts the pods, so raise the value while all nodes are healthy.
+  highestNodeId: 12
+  certManager:
+    # Creates a Certificate for each node ID, for the backup job and for each entry of `agents`.
+    enabled: false
+    # For example {kind: ClusterIssuer, name: lapse}. The issuer must fill in ca.crt.
+    issuerRef: {}
+    duration: 2160h
+
+# Settings of lapsed.conf(5), by section and key, for example {log: {format: json}}. Quote yes, no and off.
+config:
+  raft:
+    # Pods share their machine, so they are delayed more often than a node on a dedicated machine, whose default is 150.
+    election-timeout-ms: 500
+
+# The data volume of each node. Kubernetes does not allow changes after the installation.
+storage:
+  size: 10Gi
+  # The default is the cluster's default storage class.
+  className: ""
+
+antiAffinity:
+  # Requires a different value of topologyKey for each node. Disable it only on a test cluster with fewer than three machines.
+  enabled: true
+  topologyKey: kubernetes.io/hostname
+
+# The time for which a restarted node must be ready before a rolling upgrade continues. Clients reconnect during this time.
+minReadySeconds: 10
+
+# A CPU limit is not recommended, because throttling causes elections.
+resources:
+  requests: {cpu: 250m, memory: 1Gi}
+  limits: {memory: 1Gi}
+
+# The security context of the nodes and the backup job. Where the platform assigns the IDs, set them to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
+
+# The DNS domain of the Kubernetes cluster.
+clusterDomain: cluster.local
+
+# These values have the same format as in a pod. nodeSelector and tolerations also apply to the backup job.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# A CronJob that writes backups to the volume RELEASE-backups. It reads the certificate of workload/backup from the Secret RELEASE-backup.
+backup:
+  enabled: false
+  schedule: "17 2 * * *"
+  # The number of backups to keep.
+  keep: 14
+  storage:
+    size: 10Gi
+    className: ""
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+
+# Objects for the Prometheus Operator.
+monitoring:
+  # Creates PodMonitors for the nodes and for the pods of `agents`.
+  enabled: false
+  # Also creates a PrometheusRule with the alerts. The rules cover all clusters, so one release per Prometheus is sufficient.
+  alerts: true
+  # The labels by which your Prometheus selects these objects.
+  labels: {}
+
+# The applications that run the agent as a sidecar, by name. For each, the chart creates the ConfigMap RELEASE-agent-NAME with agent.conf.
+# The agent reads the certificate of workload/agent-NAME from the Secret RELEASE-agent-NAME. dist/kubernetes/agent.yaml shows the pod.
+#
+#   agents:
+#     reports:
+#       namespace: shop           # The namespace of the application. The default is that of the release.
+#       scope: [web/reports/*]    # The resources that the agent protects.
+#       config: {}                # Further settings of lapse-agent(5), by section and key.
+#       maps: |                   # The [map NAME] sections as text, because their order matters.
+#         [map reports]
+#         ...
+agents: {}

@@ -1,0 +1,438 @@
+"""Tests the Helm chart on a real Kubernetes cluster. Start it with run.sh.
+
+The cases of Installation share one release, and run in the order of their names."""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import re
+import shutil
+import ssl
+import subprocess
+import tempfile
+import threading
+import time
+import unittest
+import urllib.request
+
+import yaml
+
+from cluster import SANDBOX_IMAGE, Kubernetes, eventually, get, isolate, kubectl, run
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+BUILD = pathlib.Path(os.environ["LAPSE_BUILD"]).resolve()
+CHART = ROOT / "dist/helm/lapse"
+PODS = (1, 2, 3)
+AGENT_PORT = 7480
+EXIT_ONLY_DENIED = 7  # The exit code of a revocation that was confirmed by agents which cannot terminate sessions.
+VALUES = {
+    "trustDomain": "example.org",
+    "image": {"repository": "localhost/lapse-test-node", "tag": "1"},
+    "antiAffinity": {"enabled": False},
+    "storage": {"className": "local"},
+    "config": {"raft": {"segment-bytes": 4194304}},
+    "backup": {"enabled": True, "keep": 1, "schedule": "0 0 29 2 *", "storage": {"className": "local"}},
+    "agents": {"reports": {"namespace": "shop", "scope": ["web/*"], "maps": "[map health]\nmatch.path = /health\npublic = yes\n",
+                           "config": {"http": {"proxy": "nginx"}}}},
+}
+
+
+def helm(command, *args, **options):
+    return run("helm", command, "lapse", CHART, "--values=-", *args, input=json.dumps(VALUES), **options)
+
+
+def render(*settings):
+    """Returns the chart's objects by kind and name."""
+    text = helm("template", *(f"--set={setting}" for setting in settings)).stdout
+    return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(text) if item}
+
+
+def lapse(user, *args, **options):
+    return run("lapse", *args, f"--cert=pki/{user}.pem", f"--key=pki/{user}.key", **options)
+
+
+def lapse_nodes(*args, **options):
+    return run(ROOT / "dist/helm/lapse-nodes", *args, **options)
+
+
+def host(pod):
+    return f"lapse-{pod}.lapse.lapse.svc.cluster.local"
+
+
+def status():
+    return json.loads(lapse("operator", "cluster", "status", "--voters=3", "--timeout=3m", "--output=json").stdout)
+
+
+def node_ids():
+    """Returns the node ID of each pod."""
+    return {pod: int(node["id"]) for node in status()["nodes"] for pod in PODS if node["address"] == f"{host(pod)}:7401"}
+
+
+def leader_pod():
+    return eventually("a leader", lambda: next((pod for pod, id in node_ids().items() if id == int(status().get("leader_id", 0))), None))
+
+
+def issue_secret(name, principal, namespace="lapse"):
+    """Creates or renews a Secret in cert-manager's layout. Returns the certificate."""
+    for old in pathlib.Path("pki").glob(f"{name}.*"):
+        old.unlink()
+    run("lapse", "pki", "issue", principal, "--name", name, *(["--host", host(1)] if "/node/" in principal else []))
+    files = {"tls.crt": f"{name}.pem", "tls.key": f"{name}.key", "ca.crt": "ca.pem"}
+    kubectl("apply", "--filename=-", input=json.dumps({
+        "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": {"name": name, "namespace": namespace},
+        "data": {key: base64.b64encode(pathlib.Path("pki", file).read_bytes()).decode() for key, file in files.items()}}))
+    return ssl.PEM_cert_to_DER_cert(pathlib.Path(f"pki/{name}.pem").read_text())
+
+
+def served_certificate(pod):
+    context = ssl.create_default_context(cafile="pki/ca.pem")
+    context.check_hostname = False
+    context.load_cert_chain("pki/operator.pem", "pki/operator.key")
+    context.set_alpn_protocols(["h2"])
+    with contextlib.closing(http.client.HTTPSConnection(host(pod), 7400, context=context, timeout=30)) as connection:
+        connection.connect()
+        return connection.sock.getpeercert(binary_form=True)
+
+
+def await_rollout():
+    kubectl("rollout", "status", "statefulset/lapse", "--timeout=5m")
+    status()
+
+
+def delete_pod(pod, *options):
+    """Waits until the pod is created again. kubectl's own wait can hang if that happens quickly."""
+    uid = get("pod", pod)["metadata"]["uid"]
+    kubectl("delete", "pod", pod, "--wait=false", *options)
+    eventually(f"{pod} is created again", lambda: kubectl("get", "pod", pod, "--output=jsonpath={.metadata.uid}", check=False).stdout not in ("", uid))
+
+
+def await_empty_volume(pod):
+    eventually(f"pod {pod} waits", lambda: "waiting for lapsed init" in kubectl("logs", f"lapse-{pod}", check=False).stdout)
+
+
+def check(resource, revision=0):
+    """Returns the sidecar's decision."""
+    query = {"subject": "user:dev1", "resource": resource, "action": "read", **({"revision": revision} if revision else {})}
+    request = urllib.request.Request(f"http://127.0.0.1:{AGENT_PORT}/v1/check", json.dumps(query).encode(), {"Content-Type": "application/json"})
+    with urllib.request.urlopen(request, timeout=30) as response:
+        return json.load(response)
+
+
+def request(resource, **options):
+    return lapse("dev1", "request", "--resource", resource, "--action=read", "--duration=1h", "--reason=test", "--output=id", **options)
+
+
+def revoke(grant):
+    return lapse("operator", "revoke", grant, "--reason=test", check=False)
+
+
+class Load:
+    """Writes and checks continuously while its `with` block runs. On exit, asserts that every acknowledged write is in the cluster and in the
+    sidecar, and that every check had the correct result. A write may fail, and its outcome is then unknown."""
+
+    possible_states = {}  # The states that each grant of any Load may have, by ID.
+
+    def __init__(self, test):
+        self.test, self.stop, self.errors = test, threading.Event(), []
+        self.writes = self.failed_writes = self.checks = 0
+        self.threads = [threading.Thread(target=self._repeat, args=step) for step in ((self._write, 0.3), (self._check, 0.02))]
+
+    def _repeat(self, step, pause_s):
+        while not self.stop.wait(pause_s):
+            try:
+                step()
+            except Exception as error:
+                self.errors.append(f"{time.strftime('%T')} {error!r}")
+
+    def _check(self):
+        for resource, is_allowed in ("web/granted", True), ("web/revoked", False):
+            decision = check(resource)
+            assert decision["permit"] == is_allowed, (resource, decision)
+            self.checks += 1
+
+    def _is_acknowledged(self, done, code=0):
+        self.writes += done.returncode == code
+        self.failed_writes += done.returncode != code
+        return done.returncode == code
+
+    def _write(self):
+        resource = f"web/load/{time.monotonic_ns()}"
+        requested = request(resource, check=False)
+        if not self._is_acknowledged(requested):
+            return
+        grant = requested.stdout.strip()
+        self.possible_states[grant] = {"PENDING", "ACTIVE"}
+        approved = lapse("oncall", "approve", grant, "--output=json", check=False)
+        if not self._is_acknowledged(approved):
+            return
+        self.possible_states[grant] = {"ACTIVE"}
+        decision = check(resource, int(json.loads(approved.stdout)["revision"]))
+        assert decision["permit"], (resource, decision)
+        if len(self.possible_states) % 8 == 0:
+            return
+        self.possible_states[grant].add("REVOKED")
+        if self._is_acknowledged(revoke(grant), EXIT_ONLY_DENIED):
+            self.possible_states[grant] = {"REVOKED"}
+            assert not check(resource)["permit"], f"{resource} is allowed after its revocation"
+
+    def _await_writes(self):
+        target = self.writes + 10
+        eventually("writes succeed", lambda: self.writes >= target or self.errors)
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        self.test.addCleanup(self.stop.set)
+        self._await_writes()
+        return self
+
+    def __exit__(self, error, *_):
+        if error is None:
+            self._await_writes()
+        self.stop.set()
+        for thread in self.threads:
+            thread.join()
+        print(f"{self.writes} writes, {self.failed_writes} failed writes, {self.checks} checks, {len(self.errors)} errors ... ", end="", flush=True)
+        if error is None:
+            self.test.assertEqual(self.errors[:5], [])
+            self.test.assertGreater(self.checks, 0)
+            self.assert_no_write_is_lost(self.test)
+
+    @classmethod
+    def assert_no_write_is_lost(cls, test):
+        for pod in PODS:
+            listed = lapse("operator", "list", "--output=json", f"--endpoints={host(pod)}:7400").stdout
+            states = {grant["id"]: grant["state"].upper() for grant in map(json.loads, listed.splitlines())}
+            test.assertEqual({id: states.get(id) for id, possible in cls.possible_states.items() if states.get(id) not in possible}, {})
+
+
+class Rendering(unittest.TestCase):
+    def test_invalid_values_are_rejected_with_their_name(self):
+        for setting, message in {"trustDomain=": "trustDomain is not set", "trustDomain=Example Org": "trustDomain",
+                                 "image.repository=": "image.repository is not set", "replicas=5": "replicas", "backup.keep=0": "keep",
+                                 "tls.certManager.enabled=true": "issuerRef.name is not set", "config.node.id=1": "config.node",
+                                 "config.listen.peer=0.0.0.0:1": "requires port 7401", "config.listen.login=false": "login",
+                                 "init.recoveryKey=-----BEGIN PRIVATE KEY-----": "recoveryKey", "agents.web.namespace=shop": "scope"}.items():
+            with self.subTest(setting):
+                done = helm("template", "--set", setting, check=False)
+                self.assertNotEqual(done.returncode, 0)
+                self.assertIn(message, done.stderr)
+
+    def test_cert_manager_fills_every_secret_that_a_pod_mounts(self):
+        objects = render("tls.certManager.enabled=true", "tls.certManager.issuerRef.name=lapse", "tls.highestNodeId=4")
+        self.assertEqual({item["spec"]["secretName"]: item["spec"]["uris"] for (kind, _), item in objects.items() if kind == "Certificate"},
+                         {**{f"lapse-node-{id}": [f"spiffe://example.org/lapse/node/{id}"] for id in (1, 2, 3, 4)},
+                          **{f"lapse-{name}": [f"spiffe://example.org/workload/{name}"] for name in ("backup", "agent-reports")}})
+
+    def test_prometheus_accepts_the_alert_rules(self):
+        rules = render("monitoring.enabled=true")["PrometheusRule", "lapse-alerts"]["spec"]
+        self.assertEqual(rules, yaml.safe_load((ROOT / "dist/monitoring/lapse-alerts.yml").read_text()))
+        with tempfile.NamedTemporaryFile("w") as file:
+            yaml.dump(rules, file)
+            run("promtool", "check", "rules", file.name)
+
+
+class Installation(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.kubernetes = Kubernetes(DIRECTORY, [pathlib.Path(os.environ["LAPSE_IMAGES"], "images.tar")])
+        cls.kubernetes.create_volumes(12)
+        os.environ.update(PATH=f"{BUILD}/client:{BUILD}/node:{os.environ['PATH']}", LAPSE_CA_FILE="pki/ca.pem",
+                          LAPSE_CERTIFICATE="pki/operator.pem", LAPSE_KEY="pki/operator.key",
+                          LAPSE_ENDPOINTS=",".join(f"{host(pod)}:7400" for pod in PODS))
+        for namespace in "lapse", "shop":
+            kubectl("create", "namespace", namespace)
+            kubectl("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
+        kubectl("config", "set-context", "--current", "--namespace=lapse")
+        run("lapse", "pki", "init", "--domain=example.org")
+        run("lapse", "pki", "recovery-key", "--dir=recovery")
+        VALUES["init"] = {"recoveryKey": pathlib.Path("recovery/recovery.pub").read_text()}
+        for user in "operator", "dev1", "oncall":
+            run("lapse", "pki", "issue", f"user/{user}")
+        for id in PODS:
+            issue_secret(f"lapse-node-{id}", f"lapse/node/{id}")
+        issue_secret("lapse-backup", "workload/backup")
+        issue_secret("lapse-agent-reports", "workload/agent-reports", "shop")
+
+    def run(self, result):
+        super().run(result)
+        if not result.wasSuccessful():
+            print(kubectl("get", "pods,pvc", "--all-namespaces").stdout, kubectl("events", "--all-namespaces", "--types=Warning").stdout)
+            print(*(line for line in self.kubernetes.log_lines() if not re.search("INFO +(changed|answered|denied|grant ended) ", line)), sep="\n")
+
+    def assert_refused(self, message, *args):
+        done = lapse_nodes(*args, check=False)
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn(message, done.stdout + done.stderr)
+
+    def lose_volumes(self, *pods):
+        """Kills the nodes, erases their volumes, and waits until the pods run again."""
+        for pod in pods:
+            container = get("pod", f"lapse-{pod}")["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
+            run("ctr", "--namespace=k8s.io", "tasks", "kill", "--signal=STOP", container)
+            shutil.rmtree(self.kubernetes.volume_path(f"data-lapse-{pod}") / "data")
+            run("ctr", "--namespace=k8s.io", "tasks", "kill", "--signal=KILL", container)
+        for pod in pods:
+            await_empty_volume(pod)
+            kubectl("wait", "--for=condition=Ready=false", f"pod/lapse-{pod}", "--timeout=2m")
+
+    def test_01_anti_affinity_allows_one_node_on_a_machine(self):
+        helm("install", "--set=antiAffinity.enabled=true")
+        eventually("two pods are unschedulable", lambda: kubectl("get", "pods", "--output=json").stdout.count("match pod anti-affinity rules") == 2)
+        run("helm", "uninstall", "lapse")
+        kubectl("wait", "--for=delete", "pods", "--all", "--timeout=2m")
+
+    def test_02_install_creates_one_cluster(self):
+        helm("install")
+        lapse_nodes("init")
+        self.assertEqual(node_ids(), {1: 1, 2: 2, 3: 3})
+        self.assert_refused("already created", "init")
+        self.assert_refused("needs no replacement", "replace", 1)
+        self.assert_refused("the nodes are running", "run", 1, "--version")
+        for member, role in {"user/dev1": "requester", "user/oncall": "approver", "workload/backup": "operator",
+                             "workload/agent-reports": "enforcer"}.items():
+            lapse("operator", "cluster", "roles", "set", f"spiffe://example.org/{member}", role)
+
+    def test_03_sidecar_enforces_approval_and_revocation(self):
+        deployment = yaml.safe_load((ROOT / "dist/kubernetes/agent.yaml").read_text())
+        pod = deployment["spec"]["template"]["spec"]
+        pod["initContainers"][0]["image"], pod["containers"][0]["image"] = "localhost/lapse-test-enforcement:1", SANDBOX_IMAGE
+        kubectl("create", "--filename=-", input=json.dumps(deployment))
+        kubectl("rollout", "status", "--namespace=shop", "deployment/reports", "--timeout=5m")
+        forward = subprocess.Popen(["kubectl", "port-forward", "--namespace=shop", "deployment/reports", str(AGENT_PORT)], stdout=subprocess.DEVNULL)
+        self.addClassCleanup(forward.wait)
+        self.addClassCleanup(forward.kill)
+        eventually("the port is forwarded", lambda: f":{AGENT_PORT}" in run("ss", "-ltn").stdout)
+
+        def decisions(resource, revision=0):
+            """Sends a check from the application's container of each pod."""
+            query = json.dumps({"subject": "user:dev1", "resource": resource, "action": "read", **({"revision": revision} if revision else {})})
+            return [json.loads(kubectl("exec", "--namespace=shop", item["metadata"]["name"], "--container=reports", "--", "/busybox", "wget", "-qO-",
+                                       "--header=Content-Type: application/json", f"--post-data={query}",
+                                       f"http://127.0.0.1:{AGENT_PORT}/v1/check").stdout)["permit"]
+                    for item in get("pods", "--namespace=shop")["items"]]
+
+        for resource in "web/granted", "web/revoked":
+            grant = request(resource).stdout.strip()
+            self.assertEqual(decisions(resource), [False, False])
+            revision = int(json.loads(lapse("oncall", "approve", grant, "--output=json").stdout)["revision"])
+            self.assertEqual(decisions(resource, revision), [True, True])
+        revoked = revoke(grant)
+        self.assertEqual(revoked.returncode, EXIT_ONLY_DENIED, revoked.stderr)
+        self.assertIn("2 only deny", revoked.stdout)
+        self.assertEqual(decisions("web/revoked"), [False, False])
+
+    def test_04_pod_monitors_select_the_metrics_ports(self):
+        objects = render("monitoring.enabled=true")
+        for name, namespace, count in ("lapse-nodes", "lapse", 3), ("lapse-agent-reports", "shop", 2):
+            monitor = objects["PodMonitor", name]["spec"]
+            selector = ",".join(f"{key}={value}" for key, value in monitor["selector"]["matchLabels"].items())
+            targets = [f"http://{pod['status']['podIP']}:{port['containerPort']}/metrics"
+                       for pod in get("pods", "--namespace", namespace, "--selector", selector)["items"]
+                       for container in pod["spec"]["containers"] + pod["spec"].get("initContainers", [])
+                       for port in container.get("ports", []) if port["name"] == monitor["podMetricsEndpoints"][0]["port"]]
+            self.assertEqual(len(targets), count)
+            for target in targets:
+                with urllib.request.urlopen(target, timeout=30) as response:
+                    self.assertIn(b"\nlapse_", response.read())
+
+    def test_05_leader_is_deleted_under_load(self):
+        with Load(self):
+            for options in [], ["--force", "--grace-period=0"]:
+                pod = f"lapse-{leader_pod()}"
+                delete_pod(pod, *options)
+                eventually(f"{pod} is ready", lambda: kubectl("wait", "--for=condition=Ready", "pod", pod, check=False).returncode == 0)
+                await_rollout()
+
+    def test_06_rolling_upgrade_under_load(self):
+        VALUES["image"]["tag"] = "2"
+        with Load(self):
+            helm("upgrade")
+            await_rollout()
+        self.assertEqual({get("pod", f"lapse-{pod}")["spec"]["containers"][0]["image"] for pod in PODS}, {"localhost/lapse-test-node:2"})
+        key = self.kubernetes.volume_path("data-lapse-1") / "data/audit.key"
+        self.assertEqual(key.stat().st_mode & 0o777, 0o660, "fsGroup was not applied")
+
+    def test_07_renewed_certificates_are_loaded_under_load(self):
+        with Load(self):
+            before = [get("pod", f"lapse-{pod}")["status"]["containerStatuses"][0]["containerID"] for pod in PODS]
+            renewed = {pod: issue_secret(f"lapse-node-{pod}", f"lapse/node/{pod}") for pod in PODS}
+            eventually("the nodes serve the new certificates", lambda: {pod: served_certificate(pod) for pod in PODS} == renewed)
+            self.assertEqual([get("pod", f"lapse-{pod}")["status"]["containerStatuses"][0]["containerID"] for pod in PODS], before)
+
+    def test_08_leader_loses_its_volume_under_load(self):
+        pod, cluster = leader_pod(), status()["cluster"]
+        with Load(self):
+            self.lose_volumes(pod)
+            other = pod % 3 + 1
+            eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": f"lapse-{other}"}})
+            eventually("the budget is used", lambda: get("poddisruptionbudget", "lapse")["status"]["disruptionsAllowed"] == 0)
+            self.assertIn("disruption budget", kubectl("create", f"--raw=/api/v1/namespaces/lapse/pods/lapse-{other}/eviction", "--filename=-",
+                                                       input=eviction, check=False).stderr)
+            self.assert_refused("already created", "init")
+            self.assert_refused("create the Secret lapse-node-4", "replace", pod)
+            issue_secret("lapse-node-4", "lapse/node/4")
+            lapse_nodes("replace", pod)
+        self.assertEqual(node_ids(), {1: 1, 2: 2, 3: 3, pod: 4})
+        self.assertEqual(status()["cluster"], cluster)
+
+    def test_09_interrupted_replacement_is_repeated_under_load(self):
+        before = node_ids()
+        pod = min(before, key=before.get)
+        for id in 5, 6:
+            issue_secret(f"lapse-node-{id}", f"lapse/node/{id}")
+        with Load(self):
+            self.lose_volumes(pod)
+            with subprocess.Popen([ROOT / "dist/helm/lapse-nodes", "replace", str(pod)], stdout=subprocess.PIPE, text=True) as interrupted:
+                self.assertTrue(any(line.startswith("persistentvolumeclaim") for line in interrupted.stdout))
+                interrupted.kill()
+            lapse_nodes("replace", pod)
+            kubectl("rollout", "restart", "statefulset/lapse")
+            await_rollout()
+        self.assertEqual(node_ids(), {**before, pod: 6})
+
+    def test_10_backups_are_complete_and_pruned(self):
+        for job in "first", "second":
+            kubectl("create", "job", job, "--from=cronjob/lapse-backup")
+            kubectl("wait", "--for=condition=Complete", "job", job, "--timeout=3m")
+        (backup,) = self.kubernetes.volume_path("lapse-backups").iterdir()
+        self.assertIn(backup.name, kubectl("logs", "job/second").stdout)
+        self.assertIn(status()["cluster"], run("lapsed", "inspect", backup).stdout)
+
+    def test_11_lost_majority_creates_no_second_cluster(self):
+        for pods in (1, 2), (3,):
+            self.lose_volumes(*pods)
+            self.assert_refused("already created", "init")
+            self.assert_refused("nothing was changed", "replace", 1)
+        helm("upgrade")
+        for pod in PODS:
+            delete_pod(f"lapse-{pod}")
+            await_empty_volume(pod)
+            self.assertEqual(list(self.kubernetes.volume_path(f"data-lapse-{pod}").iterdir()), [])
+
+    def test_12_backup_is_restored(self):
+        backup = re.search(r"/backups/[\w.-]*\w", kubectl("logs", "job/second").stdout)[0]
+        last_id = int(get("configmap", "lapse-state")["data"]["last-id"])
+        for id in last_id + 1, last_id + 2:
+            issue_secret(f"lapse-node-{id}", f"lapse/node/{id}")
+        kubectl("scale", "statefulset/lapse", "--replicas=0")
+        kubectl("wait", "--for=jsonpath={.status.replicas}=0", "statefulset/lapse", "--timeout=2m")
+        self.assert_refused("missing", "run", 1, "inspect", "/backups/missing")
+        lapse_nodes("run", 1, "restore", "--from", backup, "--node-id=1", f"--address={host(1)}:7401", "--data-dir=/var/lib/lapse/data", "--keep-grants")
+        kubectl("scale", "statefulset/lapse", "--replicas=3")
+        lapse("operator", "cluster", "status", "--voters=1", "--timeout=3m")
+        lapse("operator", "cluster", "open", "--recovery-key=recovery/recovery.key", "--old-nodes-stopped")
+        for pod in 2, 3:
+            lapse_nodes("replace", pod)
+        self.assertEqual(node_ids(), {1: 1, 2: last_id + 1, 3: last_id + 2})
+        Load.assert_no_write_is_lost(self)
+        eventually("the sidecar follows the restored cluster", lambda: check("web/granted")["permit"])
+        self.assertFalse(check("web/revoked")["permit"])
+
+
+if __name__ == "__main__":
+    DIRECTORY = isolate()
+    unittest.main()
