@@ -118,7 +118,10 @@ def record_api(release, expected):
             cluster.lapse("ops", *query.split())
         agent, port = cluster.start_agent(endpoint)
         grant = request_access(cluster, "recorded/on-wire")
+        revision = int(expected["status"]["revision"]) + 4  # The agent has registered, and the grant was requested, approved and activated.
         eventually("the agent allows access", lambda: is_allowed(port, "recorded/on-wire"))
+        # The agent reports the use from a timer. If that write overlapped a call, the replayed revisions could differ.
+        eventually("the use is recorded", lambda: cluster.node.metric("lapse_revision") > revision)
         cluster.lapse("ops", "check", SUBJECT, "recorded/on-wire", "read")
         cluster.lapse("oncall", "lock", "subject", SUBJECT, "--reason", "recording", "--yes", code=2)
         cluster.lapse("ops", "revoke", grant, "--reason", "recording", code=None)  # A generated exposure may match, which causes code 7.
