@@ -228,6 +228,12 @@ class Images(unittest.TestCase):
                 self.assertEqual(run(*start, image, "--version").stdout.count("\n"), 1)
                 self.assertEqual(run(*start, image, "--nonsense", check=False).returncode, 64)
 
+    def test_setup_can_be_repeated_after_a_partial_failure(self):
+        script = """chmod 0 /volumes/data3; create-cluster && exit 1
+                    chmod 700 /volumes/data3; create-cluster
+                    for node in 1 2 3; do lapsed verify --data-dir /volumes/data$node/node; done"""
+        run("podman", "run", "--rm", "--network", "none", "localhost/lapse-demo", "bash", "-ec", script)
+
 
 class Quickstart(unittest.TestCase):
     def setUp(self):
