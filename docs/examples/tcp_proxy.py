@@ -17,9 +17,15 @@ async def ask(path, question):
     return json.load(await asyncio.to_thread(urllib.request.urlopen, request, timeout=10))
 
 def cut(name):
-    for side in connections.get(name, []):  # SO_LINGER with a zero timeout discards the data in the kernel's send buffer.
-        side.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-        side.transport.abort()
+    for side in connections.get(name, []):
+        sock = side.get_extra_info("socket")
+        if sock is not None and sock.fileno() != -1:  # One side may already be closed.
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # Discard the kernel's send buffer.
+            side.transport.abort()
+
+def close(side):
+    if not side.is_closing():  # After a second close(), asyncio can no longer abort a TLS connection.
+        side.close()
 
 async def follow_agent():
     while True:
@@ -45,7 +51,7 @@ async def pass_on(reader, writer):
             writer.write(data)
             await writer.drain()
     finally:
-        writer.close()
+        close(writer)
 
 async def serve(reader, writer):
     name = "{}:{}".format(*writer.get_extra_info("peername"))
@@ -58,7 +64,7 @@ async def serve(reader, writer):
             sides.append(target)
             await asyncio.gather(pass_on(reader, target), pass_on(target_reader, writer), return_exceptions=True)
     finally:
-        writer.close()
+        close(writer)
         await asyncio.gather(*(side.wait_closed() for side in sides), return_exceptions=True)
         del connections[name]
         await ask("/v1/connections", {"ended": name})  # Report only after both sockets are closed, because a revocation waits for this.

@@ -183,6 +183,17 @@ class Programs(ProgramsCase):
 class Python(Programs, unittest.TestCase):
     command = [EXAMPLES / "tcp_proxy.py"]
 
+    def test_a_connection_whose_client_has_disconnected_is_closed_at_the_target(self):
+        grant, client = self.open_connection()
+        client.settimeout(1)
+        with self.assertRaises(TimeoutError):  # Fill the buffers in both directions, so that the target's side stays open.
+            while True:
+                client.sendall(bytes(65536))
+        client.close()
+        self.assertIn("ENFORCED", self.revoke(grant))
+        eventually("the target's connection is closed", lambda: self.target.n == 0)
+        self.assertIn("ENFORCED", self.revoke(self.open_connection()[0]))
+
 
 class Node(Programs, unittest.TestCase):
     command = ["node", ROOT / "client/nodejs/examples/tcp-proxy.js"]
