@@ -68,7 +68,9 @@ def add_live_state(cluster):
 def write_archive(path, directory, names):
     def anonymize(member):
         member.uid, member.gid, member.uname, member.gname, member.mtime = 0, 0, "", "", 0
-        return None if member.name.endswith("audit.key") else member  # The node generates a new signing key.
+        # The node generates a new signing key. It reads the file `clock` only until the machine reboots, and would then advance the cluster's
+        # time by the age of the recording.
+        return None if member.name in ("node1/audit.key", "node1/clock") else member
     with tarfile.open(path, "w:xz", format=tarfile.USTAR_FORMAT) as archive:
         for name in names:
             archive.add(directory / name, name, filter=anonymize)
