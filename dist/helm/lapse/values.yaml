@@ -13,7 +13,7 @@ init:
 image:
   # The image that was built from the target "node" of dist/containers/Containerfile. Required.
   repository: ""
-  # The default is the chart's appVersion.
+  # TAG or TAG@sha256:DIGEST. The default is the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
   # The names of Secrets with registry credentials.

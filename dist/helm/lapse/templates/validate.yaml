@@ -2,11 +2,17 @@
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" .Release.Name) }}
 {{- fail "the release name is also the name of the cluster: use at most 40 characters from a-z, 0-9 and '-', and start with a letter" }}
 {{- end }}
+{{- if has .Release.Name (list "y" "n" "yes" "no" "on" "off" "true" "false" "null") }}
+{{- fail (printf "the release name is %s, which YAML does not read as a string: choose another name" .Release.Name) }}
+{{- end }}
 {{- if not .Values.trustDomain }}
 {{- fail "trustDomain is not set: set it to the SPIFFE trust domain of your certificates, such as example.org" }}
 {{- end }}
 {{- if not .Values.image.repository }}
 {{- fail "image.repository is not set: build the target \"node\" of dist/containers/Containerfile, push it to your registry, and set its name" }}
+{{- end }}
+{{- if regexMatch "@|:[^/]*$" .Values.image.repository }}
+{{- fail "image.repository contains a tag or a digest: move it to image.tag, as TAG or TAG@sha256:DIGEST" }}
 {{- end }}
 {{- if and .Values.tls.certManager.enabled (not .Values.tls.certManager.issuerRef.name) }}
 {{- fail "tls.certManager.issuerRef.name is not set: name the issuer that signs with Lapse's CA" }}
