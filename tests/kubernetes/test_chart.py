@@ -199,20 +199,24 @@ class Load:
         if error is None:
             self.test.assertEqual(self.errors[:5], [])
             self.test.assertGreater(self.checks, 0)
-            self.assert_no_write_is_lost(self.test)
+            self.test.assertEqual(self.find_lost_writes(), {})
 
     @classmethod
-    def assert_no_write_is_lost(cls, test):
+    def find_lost_writes(cls):
+        """Returns the grants whose state at some node contradicts an acknowledged write, mapped to that state. A missing grant has None."""
+        lost = {}
         for pod in PODS:
             listed = lapse("operator", "list", "--output=json", f"--endpoints={host(pod)}:7400").stdout
             states = {grant["id"]: grant["state"].upper() for grant in map(json.loads, listed.splitlines())}
-            test.assertEqual({id: states.get(id) for id, possible in cls.possible_states.items() if states.get(id) not in possible}, {})
+            lost |= {id: states.get(id) for id, possible in cls.possible_states.items() if states.get(id) not in possible}
+        return lost
 
 
 class Rendering(unittest.TestCase):
     def test_invalid_values_are_rejected_with_their_name(self):
         for setting, message in {"trustDomain=": "trustDomain is not set", "trustDomain=Example Org": "trustDomain",
                                  "image.repository=": "image.repository is not set", "replicas=5": "replicas", "backup.keep=0": "keep",
+                                 "image.repository=localhost:5000/lapse-node:1": "move it to image.tag",
                                  "tls.certManager.enabled=true": "issuerRef.name is not set", "config.node.id=1": "config.node",
                                  "config.listen.peer=0.0.0.0:1": "requires port 7401", "config.listen.login=false": "login",
                                  "init.recoveryKey=-----BEGIN PRIVATE KEY-----": "recoveryKey", "agents.web.namespace=shop": "scope"}.items():
@@ -292,9 +296,9 @@ class Installation(unittest.TestCase):
         self.assert_refused("already created", "init")
         self.assert_refused("needs no replacement", "replace", 1)
         self.assert_refused("the nodes are running", "run", 1, "--version")
-        for member, role in {"user/dev1": "requester", "user/oncall": "approver", "workload/backup": "operator",
-                             "workload/agent-reports": "enforcer"}.items():
-            lapse("operator", "cluster", "roles", "set", f"spiffe://example.org/{member}", role)
+        for member, *role in (("user/dev1", "requester"), ("user/oncall", "approver"), ("workload/backup", "operator"),
+                              ("workload/agent-reports", "enforcer", "--scope=web/*")):
+            lapse("operator", "cluster", "roles", "set", f"spiffe://example.org/{member}", *role)
 
     def test_03_sidecar_enforces_approval_and_revocation(self):
         deployment = yaml.safe_load((ROOT / "dist/kubernetes/agent.yaml").read_text())
@@ -401,9 +405,13 @@ class Installation(unittest.TestCase):
         (backup,) = self.kubernetes.volume_path("lapse-backups").iterdir()
         self.assertIn(backup.name, kubectl("logs", "job/second").stdout)
         self.assertIn(status()["cluster"], run("lapsed", "inspect", backup).stdout)
+        Installation.backed_up_grants = set(Load.possible_states)
 
     def test_11_lost_majority_creates_no_second_cluster(self):
-        for pods in (1, 2), (3,):
+        # Without a quorum, the sidecar denies all access. This also shows that Load detects a denied check.
+        with self.assertRaisesRegex(AssertionError, "STALE"), Load(self):
+            self.lose_volumes(1, 2)
+        for pods in (), (3,):
             self.lose_volumes(*pods)
             self.assert_refused("already created", "init")
             self.assert_refused("nothing was changed", "replace", 1)
@@ -416,19 +424,24 @@ class Installation(unittest.TestCase):
     def test_12_backup_is_restored(self):
         backup = re.search(r"/backups/[\w.-]*\w", kubectl("logs", "job/second").stdout)[0]
         last_id = int(get("configmap", "lapse-state")["data"]["last-id"])
-        for id in last_id + 1, last_id + 2:
+        ids = {pod: last_id + pod for pod in PODS}
+        for id in ids.values():
             issue_secret(f"lapse-node-{id}", f"lapse/node/{id}")
         kubectl("scale", "statefulset/lapse", "--replicas=0")
         kubectl("wait", "--for=jsonpath={.status.replicas}=0", "statefulset/lapse", "--timeout=2m")
         self.assert_refused("missing", "run", 1, "inspect", "/backups/missing")
-        lapse_nodes("run", 1, "restore", "--from", backup, "--node-id=1", f"--address={host(1)}:7401", "--data-dir=/var/lib/lapse/data", "--keep-grants")
+        lapse_nodes("run", 1, "restore", "--from", backup, f"--node-id={ids[1]}", f"--address={host(1)}:7401", "--data-dir=/var/lib/lapse/data",
+                    "--keep-grants")
         kubectl("scale", "statefulset/lapse", "--replicas=3")
         lapse("operator", "cluster", "status", "--voters=1", "--timeout=3m")
         lapse("operator", "cluster", "open", "--recovery-key=recovery/recovery.key", "--old-nodes-stopped")
         for pod in 2, 3:
             lapse_nodes("replace", pod)
-        self.assertEqual(node_ids(), {1: 1, 2: last_id + 1, 3: last_id + 2})
-        Load.assert_no_write_is_lost(self)
+        self.assertEqual(node_ids(), ids)
+        # Exactly the writes after the backup are lost. This also shows that Load detects a lost write.
+        later_grants = set(Load.possible_states) - self.backed_up_grants
+        self.assertTrue(later_grants)
+        self.assertEqual(Load.find_lost_writes(), dict.fromkeys(later_grants))
         eventually("the sidecar follows the restored cluster", lambda: check("web/granted")["permit"])
         self.assertFalse(check("web/revoked")["permit"])
 
