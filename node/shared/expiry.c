@@ -31,8 +31,8 @@ static struct {
 static const char *const warnings[] = {
     [EXPIRY_OWN] =
         "this node's certificate expires soon: replace the certificate and key files, which are reloaded automatically",
-    [EXPIRY_CA] = "a CA certificate expires soon, which invalidates all certificates that it signed: add the "
-                  "new CA certificate to the CA file of all nodes and clients, then issue new certificates",
+    [EXPIRY_CA] = ("a CA certificate expires soon, which invalidates all certificates that it signed: add the "
+                   "new CA certificate to the CA file of all nodes and clients, then issue new certificates"),
     [EXPIRY_NODE] = "another node's certificate expires soon: renew it on that node",
     [EXPIRY_CLIENT] = "a client's certificate expires soon: renew it, or the client will lose access to this cluster",
 };
