@@ -107,6 +107,31 @@ class MariadbWithPerformanceSchema(OnMariadb):
             self.revoke(grant)
             self.assertFalse(self.is_running(hidden))
 
+    def test_G5_a_process_list_without_other_accounts_is_no_evidence(self):
+        """A connection keeps the global privileges that its account had at login. Without PROCESS, it sees only that account's connections."""
+        self.provisioner.stop()
+        self.server.sql("REVOKE PROCESS ON *.* FROM lapse_provisioner")
+        self.addCleanup(self.server.sql, "GRANT PROCESS ON *.* TO lapse_provisioner")
+        self.provisioner.start().wait_settled(2)
+        grant = self.grant()
+        hidden = self.begin("dev1", "CALL orders.report(600)", "seconds")
+        self.assertIn("PROCESS privilege", self.revoke(grant, CONFLICT))
+        self.assertTrue(self.is_running(hidden))
+        self.server.sql("GRANT PROCESS ON *.* TO lapse_provisioner")
+        wait_enforced(self.cluster, grant)
+        self.assertFalse(self.is_running(hidden))
+
+    def test_view_is_found_after_the_missing_privilege_is_granted(self):
+        self.provisioner.stop()
+        self.server.sql("REVOKE SHOW VIEW ON *.* FROM lapse_provisioner; CREATE DATABASE views")
+        self.addCleanup(self.server.sql, "GRANT SHOW VIEW ON *.* TO lapse_provisioner; DROP DATABASE views")
+        self.provisioner.start().wait_settled(2)
+        grant = self.grant()
+        self.server.sql("GRANT SHOW VIEW ON *.* TO lapse_provisioner; CREATE DEFINER=orders_read VIEW views.spy AS SELECT * FROM orders.lines")
+        self.assertIn("the view views.spy still runs", self.revoke(grant, CONFLICT))
+        self.server.sql("DROP VIEW views.spy")
+        wait_enforced(self.cluster, grant)
+
     def test_foreign_role_stays_and_role_from_a_killed_provisioner_is_removed(self):
         shop, grant = self.begin("shop", READ + "; SELECT SLEEP(602)", "SLEEP(602)"), self.grant()
         self.provisioner.stop(signal.SIGKILL)
@@ -206,6 +231,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
 
     def test_sessions_on_a_configured_replica_are_terminated(self):
         self.provisioner.stop()
+        self.addCleanup(self.server.sql, "KILL USER copier")  # Otherwise the server lists the stopped replica until its next writes.
         replica = self.enterContext(Mariadb(settings=["--server-id=2"]))
         replica.sql(f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.port}, master_user='copier', master_log_file='binlog.000001', master_log_pos=4; START SLAVE")
         eventually("the accounts are replicated", lambda: replica.query("lapse_provisioner", "SELECT 1").returncode == 0)

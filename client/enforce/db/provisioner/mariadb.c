@@ -3,6 +3,7 @@
  * option may have received it from the provisioner. */
 #include <errmsg.h>
 #include <mysql.h>
+#include <mysqld_error.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,6 +35,8 @@ struct server {
     const struct provisioner_database *database;
     const char *follows; /* The server's address if it replicates the roles from another server, otherwise NULL. */
     MYSQL *connection;   /* NULL if not connected. */
+    /* A connection keeps the global privileges that its account had at login, so it is replaced when it lacks one. */
+    bool must_reconnect;
     char identity[SERVER_IDENTITY_SIZE];
     /* Sorted IDs of the connections whose listed account has been verified since the last termination. */
     int64_t *certain;
@@ -78,16 +81,8 @@ static lapse_result convert_error(struct server *server, struct lapse_error *err
                                      mysql_error(server->connection));
     if (is_ours)
         disconnect_server(server);
+    server->must_reconnect = server->must_reconnect || number == ER_SPECIFIC_ACCESS_DENIED_ERROR;
     return result;
-}
-
-static lapse_result connect_server(struct server *server, struct lapse_error *error)
-{
-    if (server->connection != NULL)
-        return lapse_ok();
-    server->n_certain = 0; /* A restarted server reuses connection IDs. */
-    return connect_mariadb(server->follows == NULL ? server->database->server : server->follows, TIMEOUT_S,
-                           &server->connection, error);
 }
 
 /* Reads results up to the first failure. Sets `*rows` to the last result set, or to NULL if there is none. */
@@ -114,6 +109,8 @@ static lapse_result execute_sql(struct server *server, const char *sql, size_t l
                                 struct lapse_error *error)
 {
     MYSQL_RES *got = NULL;
+    if (server->connection == NULL)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "MariaDB: the connection was lost");
     if (mysql_real_query(server->connection, sql, len) != 0)
         return convert_error(server, error);
     lapse_result result = receive_results(server, &got, error);
@@ -137,6 +134,34 @@ static lapse_result execute_format(struct server *server, MYSQL_RES **rows, stru
     va_end(args);
     CHECK(len >= 0 && (size_t)len < sizeof sql);
     return execute_sql(server, sql, (size_t)len, rows, error);
+}
+
+#define GLOBAL_PRIVILEGES "(SELECT GROUP_CONCAT(PRIVILEGE_TYPE) FROM information_schema.user_privileges)"
+
+static lapse_result connect_server(struct server *server, struct lapse_error *error)
+{
+    if (server->connection != NULL && !server->must_reconnect)
+        return lapse_ok();
+    disconnect_server(server);
+    server->must_reconnect = false;
+    server->n_certain = 0; /* A restarted server reuses connection IDs. */
+    lapse_result result = connect_mariadb(server->follows == NULL ? server->database->server : server->follows,
+                                          TIMEOUT_S, &server->connection, error);
+    return lapse_is_ok(result) ? execute_format(server, NULL, error, "SET @at_login = " GLOBAL_PRIVILEGES) : result;
+}
+
+/* Connects, and replaces the connection if the account's global privileges have changed since its login. */
+static lapse_result connect_with_current_privileges(struct server *server, struct lapse_error *error)
+{
+    MYSQL_RES *rows = NULL;
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result))
+        result = execute_format(server, &rows, error, "SELECT @at_login <=> " GLOBAL_PRIVILEGES);
+    if (!lapse_is_ok(result))
+        return result;
+    server->must_reconnect = *mysql_fetch_row(rows)[0] == '0';
+    mysql_free_result(rows);
+    return connect_server(server, error);
 }
 
 static lapse_result report_rows(MYSQL_RES *rows, lapse_result result, server_fault_cb each, void *arg)
@@ -419,8 +444,11 @@ static lapse_result end(struct server *server, const struct server_end *ends, ui
 
 /* Inside a routine or trigger that runs with its definer's privileges, a connection is listed and killed under the
  * definer's name. performance_schema shows the login user, if it is enabled. Otherwise the listed account is reliable
- * only while the connection sleeps, or if no account that could be a definer has exactly that host. */
+ * only while the connection sleeps, or if no account that could be a definer has exactly that host.
+ *
+ * Without the privilege PROCESS, the list silently omits other accounts' connections. SHOW ENGINE fails in that case. */
 #define CONNECTIONS                                                                                                    \
+    "SHOW ENGINE MyISAM STATUS; "                                                                                      \
     "SELECT COALESCE(%s, p.user), p.id, %s IS NULL AND p.command <> 'Sleep' AND p.id <> CONNECTION_ID() AND EXISTS "   \
     "(SELECT * FROM mysql.user u WHERE u.User = p.user AND COALESCE(p.host, '') IN (u.Host, CONCAT(u.Host, ':', "      \
     "SUBSTRING_INDEX(p.host, ':', -1)))), p.user, p.command = 'Killed' FROM information_schema.processlist p%s "       \
@@ -615,7 +643,8 @@ static lapse_result find_remaining_access(struct server *server, const struct se
 {
     if (access != NULL)
         return find_remnants(server, access, each, arg, error);
-    lapse_result result = connect_server(server, error);
+    lapse_result result =
+        connect_with_current_privileges(server, error); /* SHOW VIEW decides which views are listed. */
     return lapse_is_ok(result) && server->follows == NULL ? find_leftovers(server, each, arg, error) : result;
 }
 
