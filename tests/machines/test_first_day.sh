@@ -82,7 +82,7 @@ as_person() {
 
 first_select() {
   local asking grant=
-  say "install.md: Let people in"
+  say "install.md: Give users access"
   runbook $page "Give users access" 1 | sed 's/login.corp.example/admin.example.net/' | on_machine admin
   runbook $page "Give users access" 2 | on_machine laptop >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
   : >"$work/dev1"
@@ -201,7 +201,7 @@ END
     mv "$work/kills.new" "$work/kills"
     runs=$((runs + 1)) steps=''
     # Repeating the finished steps takes most of the time, so only every tenth run repeats them. The other runs start at the step that was killed.
-    ((runs % 10 == 0)) || steps=$(grep -o "$(<"$work/admin/disk/root/step").*" <<<'keys prepare sign nodes others check')
+    ((runs % 10 == 0)) || steps=$(grep -o "$(<"$work/admin/disk/root/step").*" <<<'keys prepare sign nodes others revoke check')
   done
   [ $runs -gt 40 ] && [ -d "$work/lapse1/disk/root/apt-killed" ] || die "only $runs runs: the interruptions don't work"
   say "run.sh finished in run $runs"
