@@ -35,7 +35,7 @@ commands_before() {
   root=$old runbook docs/login.md "Set it up"
   root=$old runbook docs/databases.md "With a cluster of three nodes"
   root=$old runbook docs/tutorial.md PostgreSQL 1 2 | grep -v '^apt-get'
-  runbook $page "Give users access" 2 3 4 | sed 0,/'lapse login'/{/'lapse login'/d}
+  runbook $page "Give users access" 2 3 4 | sed '0,/lapse login/{/lapse login/d}'
 }
 
 fresh() {
@@ -171,12 +171,12 @@ round_interrupted() {
   local name runs=1 steps=''
   company_before_lapse
   # Bash runs this hook before each command of the scripts. It kills the script once at each location, and records the location in a file, because
-  # its output may be redirected to a log.
+  # its output may be redirected to a log. It must not match regular expressions, which would overwrite the script's BASH_REMATCH.
   cat >"$work/interrupt" <<'END'
 interrupt() {
-  local changes='^(mv|cp|...owner|chown|touch|date|apt-get install|systemctl (enable|restart)|output=|sql (--single|-c .SELECT pg_catalog)|with_passphrase|lapse (cluster roles|profile add))'
+  local changes='@(mv|cp|???owner|chown|touch|date|apt-get install|systemctl @(enable|restart)|output=|sql @(--single|-c ?SELECT pg_catalog)|with_passphrase|lapse @(cluster roles|profile add))*'
   [[ $BASH_COMMAND != '"step_$step"'* ]] || echo "$step" >/root/step
-  [[ $BASH_COMMAND =~ $changes ]] || return 0
+  [[ $BASH_COMMAND = $changes ]] || return 0
   local place="${0##*/} ${BASH_LINENO[*]:0:3} $BASH_COMMAND"
   if grep -qsxF "$place" /root/interrupted; then return 0; fi
   echo "$place" >>/root/interrupted
@@ -196,7 +196,7 @@ END
   runbook $page "Install the nodes" 1 2 | on_machine admin >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
   : >"$work/kills"
   until { echo 'cd; . ./.bashrc'; echo "$(runbook $page "Install the nodes" 3) $steps"; } | in_plan >"$work/printed" 2>&1; do
-    (cd "$work" && grep -H '' ./*/disk/root/interrupted) | sed 's,^\./,killed on ,; s,/disk/root/interrupted:,: ,' >"$work/kills.new"
+    (cd "$work" && grep -sH '' ./*/disk/root/interrupted || true) | sed 's,^\./,killed on ,; s,/disk/root/interrupted:,: ,' >"$work/kills.new"
     grep -vxFf "$work/kills" "$work/kills.new" || die "run.sh failed without an interruption: $(tail -n 20 "$work/printed")"
     mv "$work/kills.new" "$work/kills"
     runs=$((runs + 1)) steps=''
