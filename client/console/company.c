@@ -206,6 +206,11 @@ const char *company_subject(struct company *company, const struct exchange *exch
     return session_find(&company->sessions, exchange)->subject;
 }
 
+void company_record_password_request(struct company *company, const struct exchange *exchange)
+{
+    session_find(&company->sessions, exchange)->may_have_password = true;
+}
+
 void company_serve_logout(struct company *company, struct exchange *exchange)
 {
     struct session *session = session_find(&company->sessions, exchange);

@@ -27,6 +27,8 @@ void company_maintain(struct company *company);
 struct person *company_find(struct company *company, const struct exchange *exchange);
 /* Returns the name of the request's user (borrowed). The browser must be logged in. */
 const char *company_subject(struct company *company, const struct exchange *exchange);
+/* Records that the request's login may obtain a database password. The browser must be logged in. */
+void company_record_password_request(struct company *company, const struct exchange *exchange);
 /* Sets a cookie in the response to a rejected request that had none, so that tabs that log in concurrently share it. */
 void company_set_initial_cookie(struct exchange *exchange);
 void company_serve_login(struct company *company, struct exchange *exchange);

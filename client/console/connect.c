@@ -239,7 +239,10 @@ void connect_serve(struct exchange *exchange)
     if (!lapse_is_ok(browser_address_read(exchange, &connect->address, &error)))
         connect->address_error = error;
     exchange_wait(exchange);
-    if (!lapse_is_ok(parse_request(connect, &error)) ||
+    const lapse_result parsed = parse_request(connect, &error);
+    if (lapse_is_ok(parsed) && connect->wants_password)
+        company_record_password_request(console->company, exchange);
+    if (!lapse_is_ok(parsed) ||
         !lapse_is_ok(lapse_get_async(exchange->person->client, &(struct lapse_get_args){.grant_id = connect->grant_id},
                                      connect->timeout_ms, on_grant, connect, NULL, &error)))
         send_error(connect, error);

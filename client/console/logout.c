@@ -20,11 +20,14 @@
 struct logout {
     struct session *session; /* Valid until the callback returns, because person_end waits for callbacks. */
     struct exchange *exchange;
+    bool is_retry;
 };
 
+/* UNAUTHENTICATED is retried, because the certificate may have expired during an outage while the login is still valid.
+ * If the login has ended, the next renewal of the certificate fails, which terminates the session. */
 static bool should_retry(enum lapse_code code)
 {
-    return code != LAPSE_OK && code != LAPSE_ABORTED && code != LAPSE_UNAUTHENTICATED && code != LAPSE_NOT_FOUND;
+    return code != LAPSE_OK && code != LAPSE_ABORTED && code != LAPSE_NOT_FOUND;
 }
 
 /* Returns the warning for the user, or NULL if the cluster has confirmed the termination of all sessions. */
@@ -35,7 +38,7 @@ static const char *select_warning(const struct lapse_change *done, enum lapse_co
     if (code == LAPSE_OK || code == LAPSE_ABORTED)
         return "You are logged out, but an enforcement point has not confirmed that it terminated your sessions. Close "
                "your database connections, and inform an operator.";
-    if (should_retry(code))
+    if (should_retry(code) && code != LAPSE_UNAUTHENTICATED)
         return "This browser is logged out, but the cluster has not confirmed the logout. Your database passwords and "
                "connections may still work. The console retries the logout in the background.";
     return "This browser is logged out, but the cluster no longer accepts its login and has not confirmed the logout. "
@@ -46,7 +49,7 @@ static void on_logged_out(void *arg, const struct lapse_change *done, const stru
 {
     struct logout *logout = arg;
     const char *warning = select_warning(done, error->code);
-    const bool is_repeated_failure = logout->exchange == NULL && should_retry(error->code);
+    const bool is_repeated_failure = logout->is_retry && should_retry(error->code);
     if (warning != NULL && !is_repeated_failure)
         log_warn("a logout is not confirmed", LOG_STR("subject", logout->session->subject),
                  LOG_STR("error", error->code == LAPSE_OK ? "a session may still be open" : error->message));
@@ -79,7 +82,7 @@ void logout_start(struct session *session, struct exchange *exchange)
 {
     struct lapse_error error;
     struct logout *logout = mem_calloc(1, sizeof *logout);
-    *logout = (struct logout){session, exchange};
+    *logout = (struct logout){session, exchange, atomic_load(&session->logout) == LOGOUT_DUE};
     session->logout_ms = clock_boot_ms();
     atomic_store(&session->logout, LOGOUT_RUNNING);
     if (exchange != NULL)

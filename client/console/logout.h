@@ -3,7 +3,7 @@
  *
  *   NONE --logout_start--> RUNNING --logged out, or no login--> DONE
  *                            ^  |
- *               logout_start |  | no response, or the user is locked
+ *               logout_start |  | no response, a rejected certificate, or a locked user
  *                            DUE <'
  */
 #ifndef LAPSE_CLIENT_CONSOLE_LOGOUT_H

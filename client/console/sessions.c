@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/log.h"
 #include "client/enforce/common/limits.h"
 
 #define WORKERS 8
@@ -126,11 +127,14 @@ struct session *session_find_attempt(struct sessions *sessions, const struct exc
     return NULL;
 }
 
-/* Replaces the browser's earlier session. It is terminated immediately if it belongs to another user. */
+/* Replaces the browser's earlier session. It is terminated immediately if it belongs to another user. A login that may
+ * have a password is terminated at the cluster, because the browser can no longer log out of it. */
 static void replace_session(struct session *before, const struct session *now)
 {
     entry_generate_secret(before->id);
-    if (strcmp(before->subject, now->subject) == 0)
+    if (before->may_have_password)
+        logout_start(before, NULL);
+    else if (strcmp(before->subject, now->subject) == 0)
         before->replaced_s = clock_wall_ms() / 1000;
     else
         session_retire(before);
@@ -193,6 +197,9 @@ bool session_submit(struct session *session, void (*run)(struct worker_job *job)
 static void run_end(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
+    if (atomic_load(&task->session->logout) == LOGOUT_DUE)
+        log_warn("a logout is no longer retried: the database passwords of the login may be valid until it expires",
+                 LOG_STR("subject", task->session->subject));
     session_free(task->session);
     session_task_free(task);
 }

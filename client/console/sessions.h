@@ -34,6 +34,7 @@ struct session {
     int64_t attempted_s;               /* Unix time of the last attempt to renew; 0 before the first. */
     int64_t replaced_s;                /* Unix time at which the same user logged in again in this browser, or 0. */
     int64_t logout_ms;                 /* CLOCK_BOOTTIME at which the last attempt to log out started. */
+    bool may_have_password;            /* The browser has requested a database password with this login. */
     bool busy;                         /* A worker thread is using the session. */
     bool over;                         /* The session must be terminated. */
     _Atomic(enum logout_state) logout; /* A thread of liblapse writes this member without holding `gate`. */

@@ -20,6 +20,8 @@ import { updateClusterTime, pause } from './time.js';
 export const STARTING = 'starting', IN = 'in', OUT = 'out';
 const KEY = 'lapse-token', INFO = 'lapse-info', PLACE = 'lapse-place', DRAFT = 'lapse-draft', LOCKED_OUT = 'locked_out';
 const OTHER_TABS_MS = 250, RETRY_MS = 2000, INFO_EACH_MS = 60_000;
+const UNCONFIRMED_LOGOUT = 'The cluster has not confirmed the logout, so your database passwords and connections may still work. '
+  + 'If this message remains, log in and finish your grants.';
 
 export const state = observable(STARTING);
 /** In state OUT: whether this console offers a login, and the error of the last attempt. */
@@ -145,6 +147,8 @@ export async function logIn() {
 
 /** Logs out. If the cluster does not confirm that the login's sessions are terminated, the login page shows a warning. */
 export async function logOut() {
+  // Set the warning first, because the login page can appear before the response, and a restarted console has lost the login.
+  entry.set({ ...entry.get(), error: new CallError('unknown', UNCONFIRMED_LOGOUT) });
   const response = await authenticatedFetch('/console/logout', posted({}));
   if (!response.ok) throw await errorOf(response);
   const { warning } = await response.json();

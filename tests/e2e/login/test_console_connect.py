@@ -275,6 +275,19 @@ class Termination(ConnectCase):
         self.laptop(self.connect(other_browser, grant)).session()  # The grant is still active, and can have a new password.
         self.assertIn("no access", laptop.psql())
 
+    def test_login_that_replaces_another_terminates_its_sessions(self):
+        """A second tab completes its login late. Log out would then no longer reach the login that obtained the password."""
+        for first, second in ("tabs", "tabs"), ("before", "after"):
+            with self.subTest(second):
+                dev = self.log_in(first)
+                late = dev.begin(second)
+                laptop = self.laptop(self.connect(dev, self.grant(dev)))
+                session = laptop.session()
+                self.assertEqual(dev.ask("POST", "/console/session", late), (200, {}))
+                eventually("the backend process has exited", lambda: session.pid not in self.backends())
+                self.assert_terminated(laptop, session)
+                self.assertEqual(dev.ask("POST", "/console/logout", {}), (200, {}))
+
     def test_lapse_logout_terminates_the_sessions_of_the_console_and_of_lapse_token(self):
         dev, _, laptop, session = self.open_session("cli")
         person, grant = Person(self.cluster, "cli"), self.grant(dev)
@@ -313,6 +326,37 @@ class Outage(ConnectCase):
         self.assertEqual(dev.ask("GET", "/console/info")[0], 401)
         node.start()
         eventually("the proxy denies the password because of the logout", lambda: "LOCKED" in laptop.psql())
+
+
+class LongOutage(ConnectCase):
+    lifetimes = {"certificate": "10s"}
+
+    def test_logout_is_retried_after_the_certificate_has_expired(self):
+        dev, _, laptop, _ = self.open_session("long-outage")
+        node = self.cluster.nodes[0]
+        (certificate,) = self.files.rglob("certificate.pem")
+        before = certificate.read_text()
+        eventually("a renewal has completed, so the outage interrupts none", lambda: certificate.read_text() != before)
+        node.kill()
+        # The logout times out after 15 seconds, so the certificate has expired when the node starts.
+        self.assertIn("retries the logout", dev.ask("POST", "/console/logout", {})[1]["warning"])
+        node.start()
+        eventually("the proxy denies the password because of the logout", lambda: "LOCKED" in laptop.psql())
+
+
+class InterruptedRenewal(ConnectCase):
+    lifetimes = {"certificate": "10s"}
+
+    def test_logout_that_cannot_be_retried_is_logged(self):
+        """The node fails after the issuer has redeemed the refresh token, so the console can never renew the login."""
+        dev, _, laptop, _ = self.open_session("interrupted")
+        node = self.cluster.nodes[0]
+        self.issuer.meanwhile = node.kill
+        eventually("the node has failed during a renewal", lambda: node.process is None)
+        self.assertIn("may still work", dev.ask("POST", "/console/logout", {})[1]["warning"])
+        node.start()
+        eventually("the console reports the abandoned logout", lambda: "a logout is no longer retried" in self.console.log())
+        eventually("the password is still valid", lambda: laptop.psql() == "orders_read")
 
 
 class ShortLogins(ConnectCase):

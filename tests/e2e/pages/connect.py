@@ -74,6 +74,14 @@ class Connect(WithDatabase, Accessible):
         self.assertIn("REVOKED: seen enough", session.wait_ended())
         dev.sees("You have no access at the moment")
 
+    def test_logout_warns_if_the_console_has_lost_the_login(self):
+        dev = self.log_in("dev5")
+        # Omit the cookie only from the logout. After a real restart, the page could show the login form before the button is pressed.
+        dev.browser.execute_script("""const send = fetch;
+          window.fetch = (path, options) => send(path, path === '/console/logout' ? { ...options, credentials: 'omit' } : options)""")
+        dev.press("Log out")
+        dev.sees("Log in", "has not confirmed the logout")
+
     def test_refusal_is_explained(self):
         dev = self.log_in("dev4")
         self.request(dev)
