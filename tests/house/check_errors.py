@@ -13,7 +13,7 @@ TEXT = r'((?:"(?:[^"\\]|\\.)*"\s*)+)'
 LOGGED = [re.compile(call + TEXT) for call in (
     r"\blog_(?:warn|error)\(\s*", r"\blog_access\(LOG_(?:WARN|ERROR),\s*", r"\bpam_syslog\(\w+, LOG_WARNING,\s*",
     # These functions and tables pass their strings to the log.
-    r"\bpoint_complain\(\w+,\s*", r"\breport_stall\(\w+,\s*", r"\[EXPIRY_\w+\] =\s*")]
+    r"\bpoint_complain\(\w+,\s*", r"\breport_stall\(\w+,\s*", r"\[EXPIRY_\w+\] =\s*\(?")]
 GIVEN = {"what", "warnings[kind]"}
 
 
