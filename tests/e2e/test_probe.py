@@ -131,6 +131,18 @@ class ProbeTest(unittest.TestCase):
         install("dev1")
         eventually("the prober asks for a restart", lambda: "principal has changed from" in prober.log())
 
+    def test_a_connected_node_is_no_longer_used_after_its_certificate_is_revoked(self):
+        # Only the prober receives the CRL, so the nodes keep its connection open.
+        prober = Prober(self.cluster, {"reports": self.web.target()}, "crl", interval_s=1)
+        own = self.cluster.pki.copy(self.cluster.dir / "crl-pki")
+        prober.path.write_text(prober.path.read_text().replace(str(self.cluster.pki.dir), str(own.dir)))
+        self.addCleanup(prober.start().stop)
+        eventually("a round is complete", prober.complete)
+        for node in self.cluster.nodes:
+            run(LAPSE, "pki", "revoke", "--dir", own.dir, own.files(f"node{node.id}")[0])
+        eventually("the prober rejects the nodes", lambda: any(
+            "probe inconclusive" in line and "certificate" in line and "revoked" in line for line in prober.log().splitlines()))
+
     def test_each_target_of_one_resource_gets_its_turn(self):
         targets = {name: self.web.target() for name in ("front", "back", "side")}
         prober = Prober(self.cluster, targets, "turns").start()

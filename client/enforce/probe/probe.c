@@ -102,7 +102,7 @@ static void end_turn(struct prober *prober, struct turn *turn)
     CHECK(pthread_mutex_unlock(&prober->lock) == 0);
 }
 
-/* Creates `prober->client` if it does not exist yet, and reconnects it if the certificate has been renewed.
+/* Creates `prober->client` if it does not exist yet, and reconnects it if the certificate or the CA file has changed.
  * Fails if the certificate is unusable, or if it now names another principal. */
 static lapse_result ensure_client(struct prober *prober, struct lapse_error *error)
 {
@@ -120,7 +120,7 @@ static lapse_result ensure_client(struct prober *prober, struct lapse_error *err
             result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                                 "the certificate's principal has changed from %s to %s; restart the prober",
                                 prober->principal, principal);
-        } else if (!tls_identity_same_certificate(previous, prober->identity)) {
+        } else if (prober->identity != previous) {
             client_renew(prober->client);
         }
     }
