@@ -59,7 +59,7 @@ struct lapse_client_options {
      * healthy node. */
     const char *endpoints;
     /* Required: paths of PEM files. `certificate` holds the client's chain, leaf first, with one URI SAN. `key` holds its
-     * private key, and `ca_file` the trusted CA certificates. */
+     * private key, and `ca_file` the trusted CA certificates. Changes to the files apply only to new connections. */
     const char *certificate;
     const char *key;
     const char *ca_file;
