@@ -124,7 +124,7 @@ char *mem_strdup(const char *text);
 #define ARRAY_GROW(items, n, capacity)                                                                                 \
     do {                                                                                                               \
         if ((n) == (capacity)) {                                                                                       \
-            (capacity) = (capacity) == 0 ? 16 : (capacity)*2;                                                          \
+            (capacity) = (capacity) == 0 ? 16 : (capacity) * 2;                                                        \
             (items) = mem_realloc((items), (capacity) * sizeof *(items));                                              \
         }                                                                                                              \
     } while (0)

@@ -28,16 +28,8 @@ struct log_field {
     uint64_t number;
 };
 
-#define LOG_STR(key, value)                                                                                            \
-    (struct log_field)                                                                                                 \
-    {                                                                                                                  \
-        (key), LOG_FIELD_STR, slice_str(value), 0                                                                      \
-    }
-#define LOG_SLICE(key, value)                                                                                          \
-    (struct log_field)                                                                                                 \
-    {                                                                                                                  \
-        (key), LOG_FIELD_STR, (value), 0                                                                               \
-    }
+#define LOG_STR(key, value) (struct log_field){(key), LOG_FIELD_STR, slice_str(value), 0}
+#define LOG_SLICE(key, value) (struct log_field){(key), LOG_FIELD_STR, (value), 0}
 #define LOG_U64(key, value)                                                                                            \
     (struct log_field)                                                                                                 \
     {                                                                                                                  \
@@ -48,11 +40,7 @@ struct log_field {
     {                                                                                                                  \
         (key), LOG_FIELD_I64, {NULL, 0}, (uint64_t)(int64_t)(value)                                                    \
     }
-#define LOG_END                                                                                                        \
-    (struct log_field)                                                                                                 \
-    {                                                                                                                  \
-        NULL, LOG_FIELD_STR, {NULL, 0}, 0                                                                              \
-    }
+#define LOG_END (struct log_field){NULL, LOG_FIELD_STR, {NULL, 0}, 0}
 
 /* Configures logging for the whole process and detects whether `fd` is connected to the journal. The caller keeps
  * ownership of `fd`. Any thread may call this function, even while other threads log. */

@@ -62,10 +62,8 @@ static inline void write_text(struct wire_writer *out, uint32_t number, const ch
 /* clang-format on */
 /* Writes a string field. A grant ID is converted to its text form. */
 #define WRITE_STRING(out, number, member)                                                                              \
-    _Generic((member),                                                                                                 \
-        struct slice: wire_put_bytes,                                                                                  \
-        struct grant_id: write_id_text,                                                                                \
-        const char *: write_text)(out, number, member)
+    _Generic((member), struct slice: wire_put_bytes, struct grant_id: write_id_text, const char *: write_text)(        \
+        out, number, member)
 
 /* Appends a list whose items are already encoded. */
 static inline void write_items(struct wire_writer *out, struct slice items)
@@ -116,7 +114,7 @@ static inline bool read_id_text(const struct wire_field *field, size_t max, stru
 
 /* Reads a field that WRITE_STRING has written. */
 #define READ_STRING(field, max, member)                                                                                \
-    _Generic(&(member), struct slice * : read_slice, struct grant_id * : read_id_text)(field, max, &(member))
+    _Generic(&(member), struct slice *: read_slice, struct grant_id *: read_id_text)(field, max, &(member))
 
 /* Reads a number into a member of any integer type, and fails if it does not fit. */
 #define READ_NUMBER(field, wire, max, member)                                                                          \

@@ -15,7 +15,7 @@
 
 /* Returns the i-th item whose grant has the same subject and resource as item 0. Items cycle through 1,000 subjects and
  * 200 resources (bench/lapse/cluster_items.c). */
-#define DATABASES_ITEM(i) ((i)*1000u)
+#define DATABASES_ITEM(i) ((i) * 1000u)
 #define DATABASES_CONNINFO_SIZE (4 * PROCESS_PATH_SIZE)
 
 enum database_way { DATABASE_DIRECT, DATABASE_PGBOUNCER, DATABASE_PROXY, DATABASE_LOGGED, DATABASE_WAYS };

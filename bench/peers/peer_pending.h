@@ -9,7 +9,7 @@ struct peer_pending {
     struct peer_pending_one {
         system_done done; /* The request's callback; NULL once the response has arrived. */
         void *arg;
-    } * list; /* Indexed by number modulo capacity, which is a power of two. */
+    } *list; /* Indexed by number modulo capacity, which is a power of two. */
     uint32_t capacity;
     uint32_t first, next; /* Only numbers in [first, next) may be pending. */
 };

@@ -57,13 +57,13 @@ static uint64_t scalar_of(const struct codec_field *field, const void *object)
     case CODEC_UINT64:
         return *(const uint64_t *)value;
     case CODEC_INT64:
-        return (uint64_t) * (const int64_t *)value;
+        return (uint64_t)*(const int64_t *)value;
     case CODEC_UINT32:
         return *(const uint32_t *)value;
     case CODEC_BOOL:
         return *(const bool *)value;
     default:
-        return (uint64_t)(int64_t) * (const int *)value;
+        return (uint64_t)(int64_t)*(const int *)value;
     }
 }
 

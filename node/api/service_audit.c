@@ -411,10 +411,13 @@ static void on_close(struct grpc_call *grpc)
 }
 
 #define AUDIT_METHOD(name_, spec_, streams_)                                                                           \
-    {                                                                                                                  \
-        .path = "/lapse.v1.Audit/" name_, .on_message = on_message, .on_writable = on_writable, .on_close = on_close,  \
-        .server_streams = (streams_), .data = (void *)(spec_), .flag = METADATA_STALE                                  \
-    }
+    {.path = "/lapse.v1.Audit/" name_,                                                                                 \
+     .on_message = on_message,                                                                                         \
+     .on_writable = on_writable,                                                                                       \
+     .on_close = on_close,                                                                                             \
+     .server_streams = (streams_),                                                                                     \
+     .data = (void *)(spec_),                                                                                          \
+     .flag = METADATA_STALE}
 
 const struct grpc_method *service_audit_methods(size_t *n)
 {

@@ -40,9 +40,10 @@ void unary_on_close(struct grpc_call *call);
 /* Defines a unary method in a table of methods at file scope. The variable arguments are `prepare` and then the other
  * members of struct unary_method that the method sets. */
 #define UNARY_METHOD(path_, op_, ...)                                                                                  \
-    {                                                                                                                  \
-        .path = (path_), .on_message = unary_on_message, .on_close = unary_on_close,                                   \
-        .data = (void *)&(const struct unary_method){(op_), __VA_ARGS__}, .flag = METADATA_STALE                       \
-    }
+    {.path = (path_),                                                                                                  \
+     .on_message = unary_on_message,                                                                                   \
+     .on_close = unary_on_close,                                                                                       \
+     .data = (void *)&(const struct unary_method){(op_), __VA_ARGS__},                                                 \
+     .flag = METADATA_STALE}
 
 #endif

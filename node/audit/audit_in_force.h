@@ -16,7 +16,7 @@ struct audit_in_force {
         struct blob *event;
         uint8_t grant[16];
         bool has_ended;
-    } * candidates;
+    } *candidates;
     uint32_t n, capacity;
 };
 

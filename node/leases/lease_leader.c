@@ -294,7 +294,7 @@ static void answer_request(struct lease_leader *leader, const struct admission_r
     struct lease_slot *slot = &leader->slots[request->slot];
     struct lease_point *point = lease_index_find(&leader->points, &request->instance);
     if (point != NULL)
-        point->admission_pending &= (uint16_t) ~(1u << request->slot);
+        point->admission_pending &= (uint16_t)~(1u << request->slot);
     if (point == NULL || point->request[request->slot] == 0 || slot->id == 0)
         return;
     /* The point may have been fenced or deregistered since the request. */

@@ -49,7 +49,7 @@ struct lease_progress {
         uint8_t level; /* enum lease_level or receipt_level */
         uint32_t left_ms;
         char reason[LIMIT_RECEIPT_REASON + 1];
-    } * points;
+    } *points;
 };
 #define LEASE_PROGRESS_MAX 100u
 

@@ -128,7 +128,7 @@ int64_t lease_table_bound(const struct lease_leader *leader, const struct lease_
 void lease_table_retire(struct lease_leader *leader, uint32_t slot)
 {
     struct lease_point *point;
-    uint16_t others = (uint16_t) ~(1u << slot);
+    uint16_t others = (uint16_t)~(1u << slot);
     /* A node that never reported in this term may also have renewed the leases of points that are not in the table yet,
      * because the commits of earlier terms are not all applied. */
     if (!leader->slots[slot].complete)
@@ -243,7 +243,7 @@ static void set_present(struct lease_leader *leader, struct lease_point *point, 
 static void set_unadmitted(struct lease_leader *leader, struct lease_point *point, uint32_t slot, uint64_t left_us,
                            int64_t now_us)
 {
-    point->admitted &= (uint16_t) ~(1u << slot);
+    point->admitted &= (uint16_t)~(1u << slot);
     point->bound_us[slot] = NEVER;
     if (left_us > 0 && leader->broken != LEASE_BROKEN_POINT)
         point->bound_us[slot] = now_us + drift_most_us((int64_t)left_us);
@@ -254,7 +254,7 @@ static void set_unadmitted(struct lease_leader *leader, struct lease_point *poin
 void lease_table_report(struct lease_leader *leader, struct lease_point *point, uint32_t slot,
                         const struct lease_item *item, int64_t now_us)
 {
-    point->unmentioned &= (uint16_t) ~(1u << slot);
+    point->unmentioned &= (uint16_t)~(1u << slot);
     set_present(leader, point, slot, item->state != LEASE_GONE, now_us);
     /* Ignore a repeated request that the leader has already granted. The node sent it before it received the admission,
      * and may be renewing the lease by now. */
@@ -283,7 +283,7 @@ void lease_table_end_report(struct lease_leader *leader, uint32_t slot, int64_t 
     TAILQ_FOREACH (point, &leader->all, all) {
         if (!(point->unmentioned & 1u << slot))
             continue;
-        point->unmentioned &= (uint16_t) ~(1u << slot);
+        point->unmentioned &= (uint16_t)~(1u << slot);
         point->request[slot] = 0;
         set_present(leader, point, slot, false, now_us);
         set_unadmitted(leader, point, slot, 0, now_us);

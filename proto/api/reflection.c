@@ -199,10 +199,10 @@ static void on_half_close(struct grpc_call *call)
 }
 
 #define REFLECTION_METHOD(version)                                                                                     \
-    {                                                                                                                  \
-        .path = "/grpc.reflection." version ".ServerReflection/ServerReflectionInfo", .client_streams = true,          \
-        .on_message = on_message, .on_half_close = on_half_close                                                       \
-    }
+    {.path = "/grpc.reflection." version ".ServerReflection/ServerReflectionInfo",                                     \
+     .client_streams = true,                                                                                           \
+     .on_message = on_message,                                                                                         \
+     .on_half_close = on_half_close}
 
 const struct grpc_method reflection_methods[REFLECTION_METHODS] = {REFLECTION_METHOD("v1"),
                                                                    REFLECTION_METHOD("v1alpha")};

@@ -2,10 +2,7 @@
  * `lapse policy show starter`. */
 #include "proto/policy/policy.h"
 
-#define TEXT(literal)                                                                                                  \
-    {                                                                                                                  \
-        (const uint8_t *)(literal), sizeof(literal) - 1                                                                \
-    }
+#define TEXT(literal) {(const uint8_t *)(literal), sizeof(literal) - 1}
 
 static struct slice all[] = {TEXT("*")};
 

@@ -9,7 +9,7 @@ import sys
 ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
 # The major version is fixed, because each one formats differently. Debian 12's package clang-format provides it.
-FORMATTER = "clang-format-14"
+FORMATTER = "clang-format-19"
 
 for missing, why in [
     (shutil.which(FORMATTER) is None, f"{FORMATTER} is not installed; Debian 13 has later versions only"),

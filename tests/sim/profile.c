@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#define SECONDS(n) ((int64_t)((n)*1000000.0))
+#define SECONDS(n) ((int64_t)((n) * 1000000.0))
 
 static const struct profile profiles[] = {
     {

@@ -29,10 +29,7 @@ struct issuer_form {
 
 #define ISSUER(member_) offsetof(struct issuer_form, issuer.member_)
 #define WORKLOAD(member_) offsetof(struct workload_form, member_)
-#define END                                                                                                            \
-    {                                                                                                                  \
-        .name = NULL                                                                                                   \
-    }
+#define END {.name = NULL}
 
 /* clang-format off */
 static const struct yaml_key test_keys[] = {

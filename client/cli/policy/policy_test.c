@@ -11,10 +11,7 @@
 #define NOW_MS 1800000000000
 #define CASE(member_) offsetof(struct policy_case, member_)
 #define TEST(member_) offsetof(struct policy_test, member_)
-#define END                                                                                                            \
-    {                                                                                                                  \
-        .name = NULL                                                                                                   \
-    }
+#define END {.name = NULL}
 
 /* clang-format off */
 static const struct yaml_key binding_keys[] = {

@@ -10,10 +10,7 @@
 #include "proto/policy/names.h"
 
 #define RULE(member_) offsetof(struct policy_rule, member_)
-#define END                                                                                                            \
-    {                                                                                                                  \
-        .name = NULL                                                                                                   \
-    }
+#define END {.name = NULL}
 
 /* YAML_FLAGS requires these members to be consecutive. */
 _Static_assert(RULE(bind_certificate) == RULE(bind_spiffe_id) + sizeof(bool), "binding");

@@ -213,13 +213,7 @@ static void seed_frames(void)
         const char *name;
         struct slice bytes;
     } seeds[] = {
-#define SEED(name, frames)                                                                                             \
-    {                                                                                                                  \
-        name,                                                                                                          \
-        {                                                                                                              \
-            (const uint8_t *)(frames), sizeof(frames) - 1                                                              \
-        }                                                                                                              \
-    }
+#define SEED(name, frames) {name, {(const uint8_t *)(frames), sizeof(frames) - 1}}
         SEED("data", FRAME("\12", "\0", "\1", "\1") "\0\0\0\0\5hello"),
         SEED("data-in-two", FRAME("\7", "\0", "\0", "\1") "\0\0\0\0\5he" FRAME("\3", "\0", "\1", "\1") "llo"),
         SEED("data-padded", FRAME("\16", "\0", "\11", "\1") "\3\0\0\0\0\5hello\0\0\0"),

@@ -5,10 +5,7 @@
 
 enum { DOCUMENT = 0, TOKEN = 1, CLAIMS = 2, TEMPLATE = 3, KEYS = 4 };
 
-#define S(text)                                                                                                        \
-    {                                                                                                                  \
-        (const uint8_t *)(text), sizeof(text) - 1                                                                      \
-    }
+#define S(text) {(const uint8_t *)(text), sizeof(text) - 1}
 
 static struct claim_test when[] = {{S("repository"), S("shop/.*")}, {S("ref_protected"), S("true")}};
 

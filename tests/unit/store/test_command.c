@@ -241,10 +241,7 @@ Test(command, a_full_buffer_is_left_as_it_was)
 
 Test(command, malformed_bytes_are_rejected)
 {
-#define BYTES(literal)                                                                                                 \
-    {                                                                                                                  \
-        (const uint8_t *)(literal), sizeof(literal) - 1                                                                \
-    }
+#define BYTES(literal) {(const uint8_t *)(literal), sizeof(literal) - 1}
     static const struct slice valid[] = {
         BYTES("\x12\x00"),                         /* APPROVE */
         BYTES("\x12\x00\xD2\x3E\x03usr"),          /* APPROVE with a principal */

@@ -126,8 +126,7 @@ static const char *const ends[] = {"none", "sessions", NULL};
 static const struct setting rows[] = {
 #define MEMBER(name) SETTING_MEMBER(struct agent_config, name)
 #define LOCAL(name)                                                                                                    \
-    set_local_address, MEMBER(name),                                                                                   \
-        .fallback = "",                                                                                                \
+    set_local_address, MEMBER(name), .fallback = "",                                                                   \
         .accepted =                                                                                                    \
             "127.0.0.1:PORT, [::1]:PORT or unix:/PATH (local addresses only, because callers are not authenticated)"
 #define HEADER(name) set_header, MEMBER(proxy.headers.name), .fallback = "", .accepted = "an HTTP header name"

@@ -54,7 +54,7 @@ struct standing_settings {
         {NULL, "expected", setting_text, SETTING_MEMBER(type, standing.expected), .fallback = "", .live = true},       \
     {                                                                                                                  \
         NULL, "expected-superusers", setting_text, SETTING_MEMBER(type, standing.expected_superusers), .fallback = "", \
-                                                                                                       .live = true    \
+            .live = true                                                                                               \
     }
 
 struct finding {

@@ -67,7 +67,7 @@ struct world {
     struct {
         struct buf bytes;
         int64_t time_ms;
-    } * log;
+    } *log;
     uint32_t n_log, log_capacity;
     struct world_frame *frames;
     uint64_t term;

@@ -5,7 +5,7 @@
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/unit.h"
 
-#define SECONDS(n) (T0 + (n)*1000)
+#define SECONDS(n) (T0 + (n) * 1000)
 
 /* Returns an extension request by the grant's requester, for the grant's original duration. */
 static struct command extension_request(uint64_t old, uint64_t number)
