@@ -70,12 +70,18 @@ class Results:
         return found
 
     def is_partial(self, row, column):
-        return any(run == row.run and of == column and report.get("partial")
-                   for (run, of, _), report in self.reports.items())
+        return any(
+            run == row.run and of == column and report.get("partial") for (run, of, _), report in self.reports.items()
+        )
 
     def floor(self, row):
-        return {number: value for (run, _, number), report in self.reports.items() if run == "floor" and row.floor
-                for value in [row.floor(report)] if value is not None}
+        return {
+            number: value
+            for (run, _, number), report in self.reports.items()
+            if run == "floor" and row.floor
+            for value in [row.floor(report)]
+            if value is not None
+        }
 
 
 def column_of(run):
@@ -147,10 +153,19 @@ def compare_row(results, row, full_title):
     by_name["best"] = best_of(row, peers)
     ratio = median(ratios(ours, by_name["best"]))
     return {
-        "run": row.run, "title": row.title, "full_title": full_title, "unit": row.unit, "more_is_better": row.more_is_better,
-        "figures": {name_of(column): {"median": median(list(found.values())), "rounds": found,
-                                      "partial": results.is_partial(row, column)}
-                    for column, found in figures.items()},
+        "run": row.run,
+        "title": row.title,
+        "full_title": full_title,
+        "unit": row.unit,
+        "more_is_better": row.more_is_better,
+        "figures": {
+            name_of(column): {
+                "median": median(list(found.values())),
+                "rounds": found,
+                "partial": results.is_partial(row, column),
+            }
+            for column, found in figures.items()
+        },
         "best_peer": name_of(best) if best else None,
         "ratio_to_best_peer": ratio,
         "peer_wins": ratio is not None and (ratio < 1 if row.more_is_better else ratio > 1),
@@ -189,16 +204,25 @@ def systems(results):
 
 def compare(results):
     session = results.session
-    groups = [{"title": title, "rows": [compare_row(results, *pair) for pair in zip(rows, full_titles(rows))]}
-              for title, rows in GROUPS]
+    groups = [
+        {"title": title, "rows": [compare_row(results, *pair) for pair in zip(rows, full_titles(rows))]}
+        for title, rows in GROUPS
+    ]
     rows = [row for group in groups for row in group["rows"]]
     machine = next((report["machine"] for report in results.reports.values()), {})
     return {
-        "schema": "lapse-bench-comparison/1", "started": session["started"], "brief": session["brief"],
-        "rounds": session["rounds"], "machine": machine, "systems": systems(results),
+        "schema": "lapse-bench-comparison/1",
+        "started": session["started"],
+        "brief": session["brief"],
+        "rounds": session["rounds"],
+        "machine": machine,
+        "systems": systems(results),
         "missing": [{"system": s["name"], "install": s["package"]} for s in session["systems"] if not s["here"]],
-        "groups": groups, "peer_wins": [row["full_title"] for row in rows if row["peer_wins"]],
-        "problems": problems(results), "not_begun": results.pending, "notes": notes(results),
+        "groups": groups,
+        "peer_wins": [row["full_title"] for row in rows if row["peer_wins"]],
+        "problems": problems(results),
+        "not_begun": results.pending,
+        "notes": notes(results),
     }
 
 
@@ -233,14 +257,21 @@ def table(group):
     if not shown:
         return ["Nothing was measured.", ""]
     names = list(dict.fromkeys(name for row in shown for name in row["figures"]))
-    lines = ["| | " + " | ".join(names) + " | Lapse / best peer | floor | Lapse / floor | targets |",
-             "|---" * (len(names) + 5) + "|"]
+    lines = [
+        "| | " + " | ".join(names) + " | Lapse / best peer | floor | Lapse / floor | targets |",
+        "|---" * (len(names) + 5) + "|",
+    ]
     for row in shown:
         ratio = number(row["ratio_to_best_peer"]) + (f" ({row['best_peer']})" if row["best_peer"] else "")
         unit = f", {row['unit']}" if row["unit"] else ""
-        cells = [row["title"] + unit, *(cell(row["figures"].get(name)) for name in names),
-                 f"**{ratio}**" if row["peer_wins"] else ratio, number(row["floor"]), number(row["ratio_to_floor"]),
-                 aims_cell(row)]
+        cells = [
+            row["title"] + unit,
+            *(cell(row["figures"].get(name)) for name in names),
+            f"**{ratio}**" if row["peer_wins"] else ratio,
+            number(row["floor"]),
+            number(row["ratio_to_floor"]),
+            aims_cell(row),
+        ]
         lines.append("| " + " | ".join(cells) + " |")
     return lines + [""]
 
@@ -250,19 +281,27 @@ def bullets(items):
 
 
 def wins(report):
-    return [f"{row['full_title']}: Lapse's figure is {number(row['ratio_to_best_peer'])} times that of {row['best_peer']}"
-            for group in report["groups"] for row in group["rows"] if row["peer_wins"]]
+    return [
+        f"{row['full_title']}: Lapse's figure is {number(row['ratio_to_best_peer'])} times that of {row['best_peer']}"
+        for group in report["groups"]
+        for row in group["rows"]
+        if row["peer_wins"]
+    ]
 
 
 def head(report):
     machine = report["machine"]
-    lines = ["# Lapse compared with other systems", "",
-             f"Measured from {report['started']}, {report['rounds']} round{'s' if report['rounds'] != 1 else ''}; on "
-             f"{machine.get('cores', '?')} cores of {machine.get('processor', '?')}, {machine.get('kernel', '?')}, data on "
-             f"{machine.get('file_system', '?')}. Each figure is the median over the rounds, followed by [minimum..maximum]. `*` marks "
-             "partial runs. Ratios are computed within each round. For times and memory, a ratio below 1 favours Lapse; for "
-             "throughput, a ratio above 1 does. The floor is the best result that this machine allows. docs/reference/benchmark-peers.md "
-             "describes what is measured and which figures are not comparable.", ""]
+    lines = [
+        "# Lapse compared with other systems",
+        "",
+        f"Measured from {report['started']}, {report['rounds']} round{'s' if report['rounds'] != 1 else ''}; on "
+        f"{machine.get('cores', '?')} cores of {machine.get('processor', '?')}, {machine.get('kernel', '?')}, data on "
+        f"{machine.get('file_system', '?')}. Each figure is the median over the rounds, followed by [minimum..maximum]. `*` marks "
+        "partial runs. Ratios are computed within each round. For times and memory, a ratio below 1 favours Lapse; for "
+        "throughput, a ratio above 1 does. The floor is the best result that this machine allows. docs/reference/benchmark-peers.md "
+        "describes what is measured and which figures are not comparable.",
+        "",
+    ]
     if report["brief"]:
         lines += ["**This is a short functional check (--brief), so its figures are meaningless.**", ""]
     return lines
@@ -273,13 +312,22 @@ def markdown(report, plots):
     for group in report["groups"]:
         lines += [f"## {group['title']}", "", *table(group)]
     lines += ["## Where a peer wins", "", *bullets(wins(report)), ""]
-    lines += ["## Skipped, failed and partial runs", "",
-              *bullets([f"{m['system']} is not installed: install {m['install']}" for m in report["missing"]] +
-                       [f"{p['run']}{', ' + p['system'] if p['system'] else ''}: {p['why']}"
-                        for p in report["problems"]] +
-                       ([f"runs that were not started: {report['not_begun']}"] if report["not_begun"] else [])), ""]
-    lines += ["## Versions and flags", "", *bullets(f"{name} {s['version']}: `{s['flags']}`"
-                                              for name, s in report["systems"].items()), ""]
+    lines += [
+        "## Skipped, failed and partial runs",
+        "",
+        *bullets(
+            [f"{m['system']} is not installed: install {m['install']}" for m in report["missing"]]
+            + [f"{p['run']}{', ' + p['system'] if p['system'] else ''}: {p['why']}" for p in report["problems"]]
+            + ([f"runs that were not started: {report['not_begun']}"] if report["not_begun"] else [])
+        ),
+        "",
+    ]
+    lines += [
+        "## Versions and flags",
+        "",
+        *bullets(f"{name} {s['version']}: `{s['flags']}`" for name, s in report["systems"].items()),
+        "",
+    ]
     lines += ["## Notes", "", *bullets(f"{n['run']}, {n['system']}: {n['note']}" for n in report["notes"]), ""]
     lines += ["## Plots", "", *bullets(plots), ""]
     return "\n".join(lines)

@@ -25,8 +25,14 @@ def _quoted(text):
 
 
 def _script(path, title, curves, axes, style):
-    lines = ["set terminal svg noenhanced size 900,480 background rgb 'white'", f"set output {_quoted(str(path))}",
-             f"set title {_quoted(title)}", "set grid", "set key outside right", *axes]
+    lines = [
+        "set terminal svg noenhanced size 900,480 background rgb 'white'",
+        f"set output {_quoted(str(path))}",
+        f"set title {_quoted(title)}",
+        "set grid",
+        "set key outside right",
+        *axes,
+    ]
     lines.append("plot " + ", ".join(f"'-' title {_quoted(name)} with {style}" for name in curves))
     for points in curves.values():
         lines += [f"{x} {y}" for x, y in points] + ["e"]
@@ -47,6 +53,7 @@ def _distribution(name):
     def read(report):
         points = report.get("samples", {}).get(name, {}).get("distribution", [])
         return [(ms, percent) for percent, ms in points if ms > 0]
+
     return read
 
 
@@ -54,6 +61,7 @@ def _series(name):
     def read(report):
         points = report.get("series", {}).get(name, {}).get("points", [])
         return [(at / 1000, ms) for at, ms in points if ms > 0]
+
     return read
 
 
@@ -65,11 +73,28 @@ def draw(results, directory, name_of):
     """Draws the plots. Returns Markdown lines that link to each plot, or that explain why it is missing."""
     if shutil.which("gnuplot") is None:
         return ["none: gnuplot is not installed (install gnuplot-nox)"]
-    wanted = [(run, name, title, _distribution(name), ["set logscale x", "set xlabel 'ms'", "set yrange [0:100]",
-                                                       "set ylabel '% of samples'"], "lines lw 2")
-              for run, name, title in DISTRIBUTIONS]
-    wanted += [(run, name, title, _series(name), ["set logscale y", "set xlabel 's since the fault'", "set ylabel 'ms'"],
-                "points pt 7 ps 0.3") for run, name, title in SERIES]
+    wanted = [
+        (
+            run,
+            name,
+            title,
+            _distribution(name),
+            ["set logscale x", "set xlabel 'ms'", "set yrange [0:100]", "set ylabel '% of samples'"],
+            "lines lw 2",
+        )
+        for run, name, title in DISTRIBUTIONS
+    ]
+    wanted += [
+        (
+            run,
+            name,
+            title,
+            _series(name),
+            ["set logscale y", "set xlabel 's since the fault'", "set ylabel 'ms'"],
+            "points pt 7 ps 0.3",
+        )
+        for run, name, title in SERIES
+    ]
     drawn = []
     directory.mkdir(exist_ok=True)
     for run, name, title, read, axes, style in wanted:

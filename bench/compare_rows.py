@@ -9,6 +9,7 @@ NOT_COMPARED = {("redis", "nowait")}
 @dataclasses.dataclass(frozen=True)
 class Aim:
     """A performance target. `against` is a system's name, "best" (the best peer), "floor", or None for an absolute limit in the row's unit."""
+
     factor: float
     against: str | None = None
 
@@ -40,9 +41,11 @@ class Row:
 
 def floor_of(*names, stat="p50"):
     """Returns a function that sums a statistic over the named sample sets of the report of the scenario `floor`."""
+
     def read(report):
         sets = [report.get("samples", {}).get(name) for name in names]
         return sum(s[stat] for s in sets) if all(s and s.get("n") for s in sets) else None
+
     return read
 
 
@@ -51,20 +54,43 @@ def fan_out(n, stat="p50"):
 
 
 REVOCATION = (
-    Row("revoked → last of 3 watchers, p50", "revocation-3", "last", "p50", floor=floor_of("quorum_sync", "round_trip"),
-        aims=(Aim(1, "best"), Aim(3, "floor"))),
+    Row(
+        "revoked → last of 3 watchers, p50",
+        "revocation-3",
+        "last",
+        "p50",
+        floor=floor_of("quorum_sync", "round_trip"),
+        aims=(Aim(1, "best"), Aim(3, "floor")),
+    ),
     Row("… p99", "revocation-3", "last", "p99", aims=(Aim(0.5, "etcd"),)),
     Row("… acknowledged, p50", "revocation-3", "ack", "p50", floor=floor_of("quorum_sync", "round_trip")),
-    Row("revoked → last of 300 watchers, one connection each, p50", "revocation-300", "last", "p50", floor=fan_out(300),
-        aims=(Aim(1.2, "floor"),)),
+    Row(
+        "revoked → last of 300 watchers, one connection each, p50",
+        "revocation-300",
+        "last",
+        "p50",
+        floor=fan_out(300),
+        aims=(Aim(1.2, "floor"),),
+    ),
     Row("… p99", "revocation-300", "last", "p99"),
-    Row("revoked → last of 3,000 watchers, one connection each, p50", "revocation-3000", "last", "p50", floor=fan_out(3000),
-        aims=(Aim(1.2, "floor"),)),
+    Row(
+        "revoked → last of 3,000 watchers, one connection each, p50",
+        "revocation-3000",
+        "last",
+        "p50",
+        floor=fan_out(3000),
+        aims=(Aim(1.2, "floor"),),
+    ),
     Row("… p99", "revocation-3000", "last", "p99"),
     Row("latency of other writes during delivery to 3,000 watchers, p50", "fanout", "other_ack", "p50", aims=(Aim(3),)),
     Row("… p99", "fanout", "other_ack", "p99"),
-    Row("10,000 watchers: node memory per watcher", "fanout-10000", "connection_bytes", unit="bytes",
-        aims=(Aim(40 * 1024),)),
+    Row(
+        "10,000 watchers: node memory per watcher",
+        "fanout-10000",
+        "connection_bytes",
+        unit="bytes",
+        aims=(Aim(40 * 1024),),
+    ),
 )
 
 DEADLINES = (
@@ -74,8 +100,13 @@ DEADLINES = (
     Row("… p99", "expiry", "burst_lateness", "p99", aims=(Aim(50),)),
     Row("one deadline with 100,000 others pending → expiry event, p50", "expiry-beside", "single_lateness", "p50"),
     Row("… p99", "expiry-beside", "single_lateness", "p99", aims=(Aim(10),)),
-    Row("1,000,000 deadlines in one second: latency of other writes, p99", "expiry-cliff", "writes_during", "p99",
-        aims=(Aim(50),)),
+    Row(
+        "1,000,000 deadlines in one second: latency of other writes, p99",
+        "expiry-cliff",
+        "writes_during",
+        "p99",
+        aims=(Aim(50),),
+    ),
     Row("… elections", "expiry-cliff", "elections", unit="", aims=(Aim(0),)),
 )
 
@@ -95,21 +126,39 @@ FAILURE = (
 )
 
 LOAD = (
-    Row("acknowledged writes per second, 64 in flight", "throughput", "acknowledged_per_s", unit="1/s",
-        more_is_better=True, aims=(Aim(2, "etcd"), Aim(1, "redis"))),
+    Row(
+        "acknowledged writes per second, 64 in flight",
+        "throughput",
+        "acknowledged_per_s",
+        unit="1/s",
+        more_is_better=True,
+        aims=(Aim(2, "etcd"), Aim(1, "redis")),
+    ),
     Row("… latency of a create, p99", "throughput", "make", "p99", aims=(Aim(1, "redis"),)),
     Row("… latency of a revocation or delete, p99", "throughput", "end", "p99", aims=(Aim(1, "redis"),)),
     Row("memory of a member at 1,000,000 items of 200 bytes", "memory", "resident", unit="MB"),
     Row("… per item", "memory", "per_item", unit="bytes"),
     Row("… per item, by the member's own accounting", "memory", "accounted_per_item", unit="bytes", aims=(Aim(300),)),
-    Row("restart of a killed member with 1,000,000 items: time until it serves", "restart", "ready", "p50", aims=(Aim(3000),)),
+    Row(
+        "restart of a killed member with 1,000,000 items: time until it serves",
+        "restart",
+        "ready",
+        "p50",
+        aims=(Aim(3000),),
+    ),
     Row("… time until it has caught up", "restart", "caught_up", "p50"),
 )
 
 POINTS = (
     Row("a check by the guard", "check", "calm_check_p50", unit="ns", aims=(Aim(200),)),
-    Row("HTTP checks per second through the agent", "agent", "direct_per_s", unit="1/s", more_is_better=True,
-        aims=(Aim(20000),)),
+    Row(
+        "HTTP checks per second through the agent",
+        "agent",
+        "direct_per_s",
+        unit="1/s",
+        more_is_better=True,
+        aims=(Aim(20000),),
+    ),
     Row("… through nginx and the agent", "agent", "proxy_per_s", unit="1/s", more_is_better=True),
 )
 

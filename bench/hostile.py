@@ -41,7 +41,9 @@ SECONDS = 5
 def bench(cluster, credentials, *args, **kwargs):
     endpoints = ",".join(node.endpoint for node in cluster.nodes)
     command = [BENCH, *args, "--endpoints", endpoints, "--credentials", credentials]
-    return subprocess.Popen([str(part) for part in command], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **kwargs)
+    return subprocess.Popen(
+        [str(part) for part in command], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **kwargs
+    )
 
 
 def hostile_credentials(cluster):
@@ -56,8 +58,19 @@ def hostile_credentials(cluster):
 
 def revocations(cluster, rate):
     """Returns the percentiles of the time until a revocation is acknowledged, in milliseconds."""
-    process = bench(cluster, cluster.pki.dir, "revocation", "--rate", rate, "--writes", rate * SECONDS, "--warmup", rate // 2,
-                    "--json", "-")
+    process = bench(
+        cluster,
+        cluster.pki.dir,
+        "revocation",
+        "--rate",
+        rate,
+        "--writes",
+        rate * SECONDS,
+        "--warmup",
+        rate // 2,
+        "--json",
+        "-",
+    )
     report = json.loads(process.communicate()[0])
     assert process.returncode == 0 and report["partial"] is None, report["partial"]
     return report["samples"]["ack"]
@@ -66,7 +79,8 @@ def revocations(cluster, rate):
 @contextlib.contextmanager
 def flood_writes(cluster):
     attackers = [
-        bench(cluster, cluster.dir / "hostile", "throughput", "--in-flight", IN_FLIGHT, "--duration", "600s") for _ in range(ATTACKERS)
+        bench(cluster, cluster.dir / "hostile", "throughput", "--in-flight", IN_FLIGHT, "--duration", "600s")
+        for _ in range(ATTACKERS)
     ]
     try:
         yield
@@ -115,8 +129,16 @@ def main():
         for cluster in first, second:
             hostile_credentials(cluster)
             for i in range(PAGE if args.attack == "list" else 0):
-                cluster.grants("dev2", "Request", request_id=f"page-{i}", subject=principal("dev2"), resource=f"db/page/{i}",
-                               actions=["read"], duration_ms=3_600_000, justification="fills a page")
+                cluster.grants(
+                    "dev2",
+                    "Request",
+                    request_id=f"page-{i}",
+                    subject=principal("dev2"),
+                    resource=f"db/page/{i}",
+                    actions=["read"],
+                    duration_ms=3_600_000,
+                    justification="fills a page",
+                )
         revocations(first, args.rate)  # Warm up caches and connections.
         for i in range(args.rounds):
             acks = {}
@@ -125,8 +147,13 @@ def main():
                     acks[cluster.name] = revocations(first, args.rate)
             added.append(acks["first"]["p99"] / acks["second"]["p99"] - 1)
             attacked, other = (f"{acks[name]['p50']:.2f}; {acks[name]['p99']:.2f}" for name in ("first", "second"))
-            print(f"p50; p99 of a revocation, ms: {attacked} if its cluster is attacked, {other} if the other one is", flush=True)
-    print(f"the attack adds {100 * statistics.median(added):+.0f} % [{100 * min(added):+.0f} .. {100 * max(added):+.0f}]")
+            print(
+                f"p50; p99 of a revocation, ms: {attacked} if its cluster is attacked, {other} if the other one is",
+                flush=True,
+            )
+    print(
+        f"the attack adds {100 * statistics.median(added):+.0f} % [{100 * min(added):+.0f} .. {100 * max(added):+.0f}]"
+    )
     return statistics.median(added) >= 0.5
 
 

@@ -36,8 +36,14 @@ HELD = 1000  # The number of connections that each attacker keeps open, unless t
 THREADS = 32  # Threads per attacker, so that a blocked connection does not delay the others.
 REQUESTERS = ("dev1", "dev2", "operator")  # Each requester may have 1,000 pending requests.
 
-SEND_NOTHING, HANDSHAKE_ONLY, INVALID_CODES = "send nothing", "complete the TLS handshake, then send nothing", "log in with invalid codes"
-ATTACKS = [None] + [(what, addresses) for what in (SEND_NOTHING, HANDSHAKE_ONLY, INVALID_CODES) for addresses in (1, 1000)]
+SEND_NOTHING, HANDSHAKE_ONLY, INVALID_CODES = (
+    "send nothing",
+    "complete the TLS handshake, then send nothing",
+    "log in with invalid codes",
+)
+ATTACKS = [None] + [
+    (what, addresses) for what in (SEND_NOTHING, HANDSHAKE_ONLY, INVALID_CODES) for addresses in (1, 1000)
+]
 
 
 # --- The attacker, which runs in its own process
@@ -48,10 +54,24 @@ def build_invalid_login(n):
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec
-    request = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([])).sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
-    body = json.dumps({"issuer": "corp", "code": f"code-{n}", "code_verifier": "v" * 43, "redirect_uri": "http://127.0.0.1:7404/",
-                       "request": base64.b64encode(request.public_bytes(serialization.Encoding.DER)).decode()})
-    return (f"POST /lapse.v1.Authentication/LogIn HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}").encode()
+
+    request = (
+        x509.CertificateSigningRequestBuilder()
+        .subject_name(x509.Name([]))
+        .sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
+    )
+    body = json.dumps(
+        {
+            "issuer": "corp",
+            "code": f"code-{n}",
+            "code_verifier": "v" * 43,
+            "redirect_uri": "http://127.0.0.1:7404/",
+            "request": base64.b64encode(request.public_bytes(serialization.Encoding.DER)).decode(),
+        }
+    )
+    return (
+        f"POST /lapse.v1.Authentication/LogIn HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}"
+    ).encode()
 
 
 def flood_port(port, rate, what, addresses):
@@ -76,6 +96,7 @@ def flood_port(port, rate, what, addresses):
                 held.popleft().close()
             if n % 50 == 0:
                 print(n, flush=True)
+
     for _ in range(THREADS):
         threading.Thread(target=work).start()
 
@@ -83,8 +104,13 @@ def flood_port(port, rate, what, addresses):
 class Flood:
     def __init__(self, port, rate, attack, processes=2):
         attack = attack or (None, 0)
-        self.processes = [subprocess.Popen([sys.executable, __file__, "--flood", json.dumps([port, rate / processes, *attack])], stdout=subprocess.PIPE)
-                          for _ in range(processes if attack[0] else 0)]
+        self.processes = [
+            subprocess.Popen(
+                [sys.executable, __file__, "--flood", json.dumps([port, rate / processes, *attack])],
+                stdout=subprocess.PIPE,
+            )
+            for _ in range(processes if attack[0] else 0)
+        ]
 
     def __enter__(self):
         self.began = time.monotonic()
@@ -108,8 +134,18 @@ def create_pending_requests(cluster, waiting):
     request, calls = message("Grants", "Request"), collections.deque()
     for n in range(waiting):
         name = REQUESTERS[n % len(REQUESTERS)]
-        calls.append(cluster.stub(name, "Grants").Request.future(request(
-            request_id=f"waits-{n}", subject=f"user:{name}", resource=f"db/prod/x{n}", actions=["read"], justification="release 4.2", duration_ms=600_000)))
+        calls.append(
+            cluster.stub(name, "Grants").Request.future(
+                request(
+                    request_id=f"waits-{n}",
+                    subject=f"user:{name}",
+                    resource=f"db/prod/x{n}",
+                    actions=["read"],
+                    justification="release 4.2",
+                    duration_ms=600_000,
+                )
+            )
+        )
         while len(calls) > (100 if n + 1 < waiting else 0):
             calls.popleft().result()
 
@@ -131,7 +167,15 @@ def create_user(cluster, issuer, name):
 
 def measure(cluster, issuer, attack, args, row):
     """Returns the durations of logins and of renewals in milliseconds (infinite for a failure), and the attack's connection rate."""
-    login = [LAPSE, "login", f"127.0.0.1:{cluster.login_ports[0]}", "--trust", cluster.pki.dir / "ca.pem", "--issuer", "corp"]
+    login = [
+        LAPSE,
+        "login",
+        f"127.0.0.1:{cluster.login_ports[0]}",
+        "--trust",
+        cluster.pki.dir / "ca.pem",
+        "--issuer",
+        "corp",
+    ]
     old = [create_user(cluster, issuer, f"old{row}-{n}") for n in range(3)]
     for person in old:
         assert timed_ms(person, *login) < 60_000
@@ -166,7 +210,9 @@ def main():
         create_pending_requests(cluster, args.waiting)
         issuer.slow_s = PROVIDER_S
         cluster.browser.write_text('#!/bin/sh\nexec curl --silent --location --output /dev/null "$1"\n')
-        print("| attack | connections per second | login: median; maximum, ms | renewal: median; maximum, ms |\n|---|---|---|---|")
+        print(
+            "| attack | connections per second | login: median; maximum, ms | renewal: median; maximum, ms |\n|---|---|---|---|"
+        )
         for row, attack in enumerate(ATTACKS):
             if args.only and row not in args.only:
                 continue

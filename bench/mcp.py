@@ -33,8 +33,13 @@ def measure(cluster, server, agents, version, options):
     with Gateway(cluster, version, server.url(version)) as gateway:
         _, plain = gateway.token("echo")
         counted, counting = gateway.token("echo", user="dev2", subject="user:dev2", max_uses=calls + 1)
-        clients = [agents.connect(version, url=server.url(version))] + [agents.connect(version, url=gateway.url, token=token) for token in (plain, counting)]
-        _warm_up, *rounds = [agents.order("time", names=[client.name for client in clients], calls=options.calls).result() for _ in range(1 + options.rounds)]
+        clients = [agents.connect(version, url=server.url(version))] + [
+            agents.connect(version, url=gateway.url, token=token) for token in (plain, counting)
+        ]
+        _warm_up, *rounds = [
+            agents.order("time", names=[client.name for client in clients], calls=options.calls).result()
+            for _ in range(1 + options.rounds)
+        ]
         uses = cluster.grants("dev2", "Get", grant_id=counted).grant.uses
         assert uses == calls, f"{calls} calls were counted as {uses} uses"
         for client in clients:
@@ -44,7 +49,9 @@ def measure(cluster, server, agents, version, options):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=5, help="number of rounds after the warm-up round; default %(default)s")
+    parser.add_argument(
+        "--rounds", type=int, default=5, help="number of rounds after the warm-up round; default %(default)s"
+    )
     parser.add_argument("--calls", type=int, default=200, help="calls per route and round; default %(default)s")
     options = parser.parse_args()
     if min(options.rounds, options.calls) < 1:
@@ -55,9 +62,17 @@ def main():
         for version in "old", "new":
             rounds = measure(cluster, server, agents, version, options)
             for i, way in enumerate(WAYS):
-                took = [f"{statistics.median(percentile(each[i], percent) for each in rounds):.2f}" for percent in (50, 99)]
-                more = [[percentile(each[i], percent) - percentile(each[0], percent) for each in rounds] for percent in (50, 99)]
-                more = [f"{statistics.median(each):.2f} ({min(each):.2f} to {max(each):.2f})" if i > 0 else "" for each in more]
+                took = [
+                    f"{statistics.median(percentile(each[i], percent) for each in rounds):.2f}" for percent in (50, 99)
+                ]
+                more = [
+                    [percentile(each[i], percent) - percentile(each[0], percent) for each in rounds]
+                    for percent in (50, 99)
+                ]
+                more = [
+                    f"{statistics.median(each):.2f} ({min(each):.2f} to {max(each):.2f})" if i > 0 else ""
+                    for each in more
+                ]
                 print("|", " | ".join([version, way, *took, *more]), "|", flush=True)
 
 

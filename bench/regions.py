@@ -83,25 +83,48 @@ def measure_failover(way_ms):
         cluster.request_active(node=node)
         began = time.monotonic()
         cluster.lose(old)
-        cluster.grants("dev1", "Request", node=node, subject=principal("dev1"), resource="db/prod/orders", actions=["read"],
-                       justification="look at order 4711", duration_ms=60_000)
+        cluster.grants(
+            "dev1",
+            "Request",
+            node=node,
+            subject=principal("dev1"),
+            resource="db/prod/orders",
+            actions=["read"],
+            justification="look at order 4711",
+            duration_ms=60_000,
+        )
         return (time.monotonic() - began) * 1000
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--ways", default="0,10,30,60,110,150", help="one-way delays between regions in milliseconds; 0 measures this program's own overhead")
+    parser.add_argument(
+        "--ways",
+        default="0,10,30,60,110,150",
+        help="one-way delays between regions in milliseconds; 0 measures this program's own overhead",
+    )
     parser.add_argument("--rounds", type=int, default=9, help="number of revocations of each kind")
     options = parser.parse_args()
     columns = [f"{what}, {where}" for where in ("at the leader", "at a follower") for what in GRANTS]
-    print("| one way | " + " | ".join([*columns, "until a partitioned region denies access", "until writes resume after the leader is killed"]) + " |")
+    print(
+        "| one way | "
+        + " | ".join(
+            [*columns, "until a partitioned region denies access", "until writes resume after the leader is killed"]
+        )
+        + " |"
+    )
     print("|" + "---|" * (len(columns) + 3), flush=True)
     all_permitted = True
     for way_ms in map(int, options.ways.split(",")):
         row, permitted = measure(way_ms, options.rounds)
         all_permitted &= permitted
         row.append(statistics.median(measure_failover(way_ms) for _ in range(3)))
-        print(f"| {way_ms} | " + " | ".join(f"{ms:.0f} ({ms / way_ms:.1f})" if way_ms else f"{ms:.1f}" for ms in row) + " |", flush=True)
+        print(
+            f"| {way_ms} | "
+            + " | ".join(f"{ms:.0f} ({ms / way_ms:.1f})" if way_ms else f"{ms:.1f}" for ms in row)
+            + " |",
+            flush=True,
+        )
     return 0 if all_permitted else 1
 
 

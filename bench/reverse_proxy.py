@@ -32,7 +32,10 @@ def measure_round(proxies, requests, reconnects):
     """Returns the request durations in milliseconds, for each of the proxies."""
     durations = [[] for _ in proxies]
     with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", proxy.port))) for proxy in proxies]
+        clients = [
+            stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", proxy.port)))
+            for proxy in proxies
+        ]
         for _ in range(requests):
             for client, samples in zip(clients, durations):
                 started = time.perf_counter()
@@ -49,7 +52,9 @@ def measure_round(proxies, requests, reconnects):
 def print_rows(proxies, options):
     name = f"{proxies[0].name} {'.'.join(map(str, proxies[0].version()))}"
     for connection in "persistent", "new":
-        _warm_up, *rounds = [measure_round(proxies, options.requests, connection == "new") for _ in range(1 + options.rounds)]
+        _warm_up, *rounds = [
+            measure_round(proxies, options.requests, connection == "new") for _ in range(1 + options.rounds)
+        ]
         columns = [name, connection, f"{statistics.median(percentile(unchecked, 50) for unchecked, _ in rounds):.2f}"]
         for percent in 50, 99:
             added = [percentile(checked, percent) - percentile(unchecked, percent) for unchecked, checked in rounds]
@@ -59,7 +64,9 @@ def print_rows(proxies, options):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=5, help="number of rounds after the warm-up round; default %(default)s")
+    parser.add_argument(
+        "--rounds", type=int, default=5, help="number of rounds after the warm-up round; default %(default)s"
+    )
     parser.add_argument("--requests", type=int, default=200, help="requests per proxy and round; default %(default)s")
     options = parser.parse_args()
     if min(options.rounds, options.requests) < 1:
@@ -72,7 +79,9 @@ def main():
             if kind.version() < kind.minimum_version:
                 print(f"skipped: {kind.requirement()} is not installed", file=sys.stderr)
                 continue
-            with kind(cluster, application.port, checked=False) as unchecked, kind(cluster, application.port) as checked:
+            with kind(cluster, application.port, checked=False) as unchecked, kind(
+                cluster, application.port
+            ) as checked:
                 checked.grant("/start")
                 print_rows((unchecked, checked), options)
 

@@ -45,8 +45,10 @@ def measure_round(cluster, agents, fault):
     """Returns the milliseconds until the revocation is enforced. `agents` maps each node to its agents."""
     everyone = [agent for group in agents.values() for agent in group]
     start_agents(everyone)
-    eventually("each agent has a standby connection",
-               lambda: sum(node.metric("lapse_standby_connections") for node in cluster.nodes) >= len(everyone))
+    eventually(
+        "each agent has a standby connection",
+        lambda: sum(node.metric("lapse_standby_connections") for node in cluster.nodes) >= len(everyone),
+    )
     action, _, role = fault.partition("-")
     victim = cluster.leader() if role == "leader" else cluster.followers()[0]
     entry = next(node for node in cluster.followers() if node is not victim)
@@ -59,10 +61,14 @@ def measure_round(cluster, agents, fault):
     if action != "none":
         victim.process.send_signal(signal.SIGSTOP if action == "freeze" else signal.SIGKILL)
     # Exit code 7: these agents only answer checks, and cannot terminate sessions.
-    done = cluster.lapse("operator", "revoke", grant.id, "--reason", "benchmark", "--endpoints", entry.endpoint, code=None)
+    done = cluster.lapse(
+        "operator", "revoke", grant.id, "--reason", "benchmark", "--endpoints", entry.endpoint, code=None
+    )
     elapsed = time.monotonic() - started
     assert done.returncode in (0, 7), done.stdout + done.stderr
-    assert all(agent.verdict() == "NO_GRANT" for agent in everyone), "an agent still permits the grant, or has lost its lease"
+    assert all(
+        agent.verdict() == "NO_GRANT" for agent in everyone
+    ), "an agent still permits the grant, or has lost its lease"
 
     if action == "freeze":
         time.sleep(max(FREEZE_S - elapsed, 0))
@@ -80,14 +86,19 @@ def measure_round(cluster, agents, fault):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=20, help="rounds for each fault (default: %(default)s)")
-    parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="the faults to measure (default: all)")
+    parser.add_argument(
+        "--faults", nargs="+", choices=FAULTS, default=FAULTS, help="the faults to measure (default: all)"
+    )
     options = parser.parse_args()
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
     Cluster.timing = {}
     with Cluster() as cluster, contextlib.ExitStack() as stack:
         started = time.monotonic()
-        agents = {node: [Agent(cluster, f"agent{node.id}-{i}", [node]) for i in range(AGENTS_PER_NODE)] for node in cluster.nodes}
+        agents = {
+            node: [Agent(cluster, f"agent{node.id}-{i}", [node]) for i in range(AGENTS_PER_NODE)]
+            for node in cluster.nodes
+        }
         for group in agents.values():
             for agent in group:
                 stack.callback(agent.stop, signal.SIGKILL)
@@ -96,7 +107,10 @@ def main():
             if fault == "freeze-leader":
                 time.sleep(max(WARM_UP_S - (time.monotonic() - started), 0))
             samples = [measure_round(cluster, agents, fault) for _ in range(options.rounds)]
-            print(f"| {fault} | {len(samples)} | {percentile(samples, 50):.0f} | {percentile(samples, 99):.0f} | {max(samples):.0f} |", flush=True)
+            print(
+                f"| {fault} | {len(samples)} | {percentile(samples, 50):.0f} | {percentile(samples, 99):.0f} | {max(samples):.0f} |",
+                flush=True,
+            )
 
 
 if __name__ == "__main__":

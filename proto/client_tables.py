@@ -85,7 +85,9 @@ def bare(name):
 
 def c_comment(text, indent=""):
     """Formats the text of a .proto comment as a C comment. A resource pattern such as db/* must not open a nested comment."""
-    lines = textwrap.wrap(" ".join(text.split()).replace("/*", "/\\*").replace("*/", "*\\/"), 114 - len(indent), break_on_hyphens=False)
+    lines = textwrap.wrap(
+        " ".join(text.split()).replace("/*", "/\\*").replace("*/", "*\\/"), 114 - len(indent), break_on_hyphens=False
+    )
     return f"{indent}/* " + f"\n{indent} * ".join(lines) + " */\n" if lines else ""
 
 
@@ -137,7 +139,11 @@ class Schema:
                 sys.exit(f"schema.ini: [{section}]: there is no such message or enum")
             for key in set(self.ini[section]) - known:
                 sys.exit(f"schema.ini: [{section}]: there is no field {key}")
-        paths = [f"{name.removeprefix(PACKAGE + '.')}.{field.name}" for name, message in self.messages.items() for field in message.field]
+        paths = [
+            f"{name.removeprefix(PACKAGE + '.')}.{field.name}"
+            for name, message in self.messages.items()
+            for field in message.field
+        ]
         for pattern, _ in self.bounds:
             if not fnmatch.filter(paths, pattern):
                 sys.exit(f"schema.ini: [count_max]: there is no field {pattern}")
@@ -168,12 +174,17 @@ class Enum:
 
     def __init__(self, schema, name):
         self.schema, self.name, self.c_name, self.uses = schema, name, schema.enum(name), []
-        self.values = {value.number: value.name for value in schema.enums[name].value if not value.name.endswith("_UNSPECIFIED")}
+        self.values = {
+            value.number: value.name for value in schema.enums[name].value if not value.name.endswith("_UNSPECIFIED")
+        }
         self.signature = f"const char *{self.c_name}_name(enum {self.c_name} value)"
 
     def declaration(self):
         prefix, comments = self.schema.setting(self.name, "constants", "LAPSE_"), self.schema.comments
-        lines = (c_comment(comments[f"{self.name}.{value}"], "    ") + f"    {prefix}{value} = {number}" for number, value in self.values.items())
+        lines = (
+            c_comment(comments[f"{self.name}.{value}"], "    ") + f"    {prefix}{value} = {number}"
+            for number, value in self.values.items()
+        )
         return f"\n{c_comment(comments[self.name])}enum {self.c_name} {{\n" + ",\n".join(lines) + "\n};\n"
 
     def prototypes(self):
@@ -181,7 +192,10 @@ class Enum:
 
     def definitions(self):
         shared = re.match(r"(.*_)?", os.path.commonprefix(list(self.values.values())))[0]
-        cases = "".join(f'    case {number}:\n        return "{value.removeprefix(shared)}";\n' for number, value in self.values.items())
+        cases = "".join(
+            f'    case {number}:\n        return "{value.removeprefix(shared)}";\n'
+            for number, value in self.values.items()
+        )
         return f'\n{self.signature}\n{{\n    switch ((int)value) {{\n{cases}    default:\n        return "UNKNOWN";\n    }}\n}}\n'
 
 
@@ -207,14 +221,21 @@ class Struct:
                 sys.exit(f"{self.name}.{field.name}: client/lib/codec.h has no arrays of {c_type}")
             kind, c_type = REPEATED[kind], f"{c_type}const *" if c_type.endswith("*") else f"const {c_type} *"
             companion = f"    size_t n_{member};\n"
-            more += [f".count_offset = offsetof(struct {self.c_name}, n_{member})", f".count_max = {self.schema.count_max(self.name, field.name)}"]
+            more += [
+                f".count_offset = offsetof(struct {self.c_name}, n_{member})",
+                f".count_max = {self.schema.count_max(self.name, field.name)}",
+            ]
         elif kind not in ("STRING", "BYTES") and field.HasField("oneof_index") and not self.name.endswith("Request"):
             # A received field of a oneof can be present and 0. The encoder needs no flag: it sends the field that is not empty.
             companion = f"    bool has_{member};\n"
             more += [f".presence_offset = offsetof(struct {self.c_name}, has_{member})"]
         comment = c_comment(self.schema.comments[f"{self.name}.{field.name}"], "    ")
         self.members.append(f"{comment}    {c_type}{'' if c_type.endswith('*') else ' '}{member};\n{companion}")
-        row = [f".number = {field.number}", f".kind = CODEC_{kind}", f".offset = offsetof(struct {self.c_name}, {member})"]
+        row = [
+            f".number = {field.number}",
+            f".kind = CODEC_{kind}",
+            f".offset = offsetof(struct {self.c_name}, {member})",
+        ]
         self.rows.append(f"    {{{', '.join(row + more)}}},\n")
 
     def element_type(self, field, stored_as):
@@ -235,21 +256,29 @@ class Struct:
 
     def declaration(self):
         members = "".join(self.members) or "    char unused;\n"
-        return f"\n{c_comment(f'{self.schema.comments[self.name]} ({self.name})')}struct {self.c_name} {{\n{members}}};\n"
+        return (
+            f"\n{c_comment(f'{self.schema.comments[self.name]} ({self.name})')}struct {self.c_name} {{\n{members}}};\n"
+        )
 
     def destructor(self):
         return f"void {self.c_name}_free(struct {self.c_name} *value)"
 
     def prototypes(self):
-        return f"extern const struct codec_message {self.table};\n" + (f"{self.destructor()};\n" if self.is_result else "")
+        return f"extern const struct codec_message {self.table};\n" + (
+            f"{self.destructor()};\n" if self.is_result else ""
+        )
 
     def definitions(self):
         fields = f"{self.table}_fields"
         text = f"\nstatic const struct codec_field {fields}[] = {{\n{''.join(self.rows)}}};" if self.rows else ""
         rows = f"{fields}, ARRAY_LEN({fields})" if self.rows else "NULL, 0"
-        text += f'\nconst struct codec_message {self.table} = {{"{self.name}", sizeof(struct {self.c_name}), {rows}}};\n'
+        text += (
+            f'\nconst struct codec_message {self.table} = {{"{self.name}", sizeof(struct {self.c_name}), {rows}}};\n'
+        )
         if self.is_result:
-            text += f"\n{self.destructor()}\n{{\n    if (value != NULL)\n        codec_release(&{self.table}, value);\n}}\n"
+            text += (
+                f"\n{self.destructor()}\n{{\n    if (value != NULL)\n        codec_release(&{self.table}, value);\n}}\n"
+            )
         return text
 
 
@@ -277,7 +306,7 @@ class Call:
         method, *self.flags = words.split()
         self.function, self.name = function, f"{PACKAGE}.{method}"
         if self.name not in schema.methods or not CALL_FLAGS.issuperset(self.flags):
-            sys.exit(f"schema.ini: [calls]: {function}: unknown method or flag in \"{words}\"")
+            sys.exit(f'schema.ini: [calls]: {function}: unknown method or flag in "{words}"')
         self.schema, self.method = schema, schema.methods[self.name]
 
     def require_types(self, types):
@@ -286,8 +315,10 @@ class Call:
         self.output.is_result = True
 
     def signature(self, suffix, parameters):
-        return (f"lapse_result {self.function}{suffix}(struct lapse_client *client, const struct {self.input.c_name} *args, uint32_t timeout_ms,\n"
-                f"    {parameters}, struct lapse_error *error)")
+        return (
+            f"lapse_result {self.function}{suffix}(struct lapse_client *client, const struct {self.input.c_name} *args, uint32_t timeout_ms,\n"
+            f"    {parameters}, struct lapse_error *error)"
+        )
 
     def blocking(self):
         return self.signature("", f"struct {self.output.c_name} *result")
@@ -297,7 +328,11 @@ class Call:
 
     def prototypes(self):
         # lapse.h declares and documents the public functions.
-        text = "" if "public" in self.flags else f"\n{c_comment(self.schema.comments[self.name])}{self.blocking()} LAPSE_MUST_USE;\n"
+        text = (
+            ""
+            if "public" in self.flags
+            else f"\n{c_comment(self.schema.comments[self.name])}{self.blocking()} LAPSE_MUST_USE;\n"
+        )
         if "async" in self.flags:
             text += f"\ntypedef void (*{self.function}_cb)(void *arg, const struct {self.output.c_name} *result, const struct lapse_error *error);\n"
             text += f"{self.asynchronous()} LAPSE_MUST_USE;\n"
@@ -316,7 +351,11 @@ static const struct call_method {name}_method = {{
     return call_blocking(client, &{name}_method, args, timeout_ms, result, error);
 }}
 """
-        return text if "async" not in self.flags else text + f"""
+        return (
+            text
+            if "async" not in self.flags
+            else text
+            + f"""
 static void {name}_deliver(void (*callback)(void), void *arg, const void *result, const struct lapse_error *error)
 {{
     (({self.function}_cb)callback)(arg, result, error);
@@ -328,6 +367,7 @@ static void {name}_deliver(void (*callback)(void), void *arg, const void *result
     return call_start(client, &{name}_method, args, timeout_ms, typed, call, error);
 }}
 """
+        )
 
 
 def main():
@@ -347,7 +387,9 @@ def main():
     n_public = len(types.by_c_name)
     for call in calls:
         call.require_types(types)
-    methods = [name.removeprefix(".") for method in schema.methods.values() for name in (method.input_type, method.output_type)]
+    methods = [
+        name.removeprefix(".") for method in schema.methods.values() for name in (method.input_type, method.output_type)
+    ]
     for name in methods + [name for name in schema.messages if schema.ini.has_option(name, "struct")]:
         if schema.struct(name) != "-":
             types.require(name)

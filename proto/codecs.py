@@ -79,8 +79,12 @@ from google.protobuf import descriptor_pb2
 
 Field = descriptor_pb2.FieldDescriptorProto
 NUMBERS = {
-    Field.TYPE_UINT32: "uint32_t", Field.TYPE_UINT64: "uint64_t", Field.TYPE_INT64: "int64_t", Field.TYPE_BOOL: "bool",
-    Field.TYPE_ENUM: "uint32_t", Field.TYPE_FIXED64: "uint64_t",
+    Field.TYPE_UINT32: "uint32_t",
+    Field.TYPE_UINT64: "uint64_t",
+    Field.TYPE_INT64: "int64_t",
+    Field.TYPE_BOOL: "bool",
+    Field.TYPE_ENUM: "uint32_t",
+    Field.TYPE_FIXED64: "uint64_t",
 }
 FLAGS = {"ahead", "encoded", "list", "pointer", "required", "text", "unhashed", "walk"}
 
@@ -146,8 +150,12 @@ class Codec:
         self.struct = words.pop("struct", self.name)
         self.only = words.pop("only", "")
         self.clears = words.pop("clear", "") == "yes"
-        self.parts = [(part, int(first)) for part, first in (word.split(":") for word in words.pop("parts", "").split())]
-        self.declares, _, declared = self.struct.partition(":") if self.struct.startswith("new") else ("", "", self.struct)
+        self.parts = [
+            (part, int(first)) for part, first in (word.split(":") for word in words.pop("parts", "").split())
+        ]
+        self.declares, _, declared = (
+            self.struct.partition(":") if self.struct.startswith("new") else ("", "", self.struct)
+        )
         self.struct = declared or self.name
         self.checks = words.pop("check", "") == "yes"
         self.hashes = words.pop("hash", "") == "yes"
@@ -190,7 +198,9 @@ class Codec:
         return self.codecs[name]
 
     def needs_arena(self):
-        return any(not m.left_out and ("list" in m or (m.is_message and self.inner(m).needs_arena())) for m in self.members)
+        return any(
+            not m.left_out and ("list" in m or (m.is_message and self.inner(m).needs_arena())) for m in self.members
+        )
 
     # --- Header
 
@@ -236,7 +246,9 @@ class Codec:
         text = f"/* {self.full_name} */\n" + (self.declaration() if self.declares else f"struct {self.struct};\n")
         if self.only != "read":
             text += "".join(self.writer(part) + ";\n" for part in ["", *("_" + part for part, _ in self.parts)])
-            text += f"void {self.name}_put(struct wire_writer *out, uint32_t number, const struct {self.struct} *value);\n"
+            text += (
+                f"void {self.name}_put(struct wire_writer *out, uint32_t number, const struct {self.struct} *value);\n"
+            )
         text += self.reader() + " LAPSE_MUST_USE;\n" if self.only != "write" else ""
         text += self.hasher() + ";\n" if self.hashes else ""
         text += self.walker() + ";\n" if self.walked else ""
@@ -255,7 +267,9 @@ class Codec:
             return f"    write_items(out, value->{m.name});\n"
         if m.repeated:
             item = f"value->{m.name}[i]"
-            return f"    for (uint32_t i = 0; i < {m.count}; i++)\n" + self.put_one(m, item, f"&{item}", "        ", True)
+            return f"    for (uint32_t i = 0; i < {m.count}; i++)\n" + self.put_one(
+                m, item, f"&{item}", "        ", True
+            )
         if "pointer" in m:
             return f"    if (value->{m.name} != NULL)\n" + self.put_one(m, "", f"value->{m.name}", "        ", True)
         if m.optional:
@@ -293,7 +307,10 @@ class Codec:
     def write_range(self, part, first, end):
         fields = self.write_fields(first, end)
         if self.variants:
-            cases = (f"    case {v.tag}: /* {v.value} */\n        {v.name}_write(out, &value->{v.value.lower()});\n        break;\n" for v in self.variants)
+            cases = (
+                f"    case {v.tag}: /* {v.value} */\n        {v.name}_write(out, &value->{v.value.lower()});\n        break;\n"
+                for v in self.variants
+            )
             fields += f"    switch ((uint32_t)value->{self.tag()}) {{\n{''.join(cases)}    }}\n"
         return f"{self.writer(part)}\n{{\n{fields}}}\n"
 
@@ -304,7 +321,10 @@ class Codec:
 
     def read_variant(self):
         """Returns the C function that decodes the fields that depend on the tag."""
-        cases = (f"    case {v.tag}: /* {v.value} */\n        return {v.name}_read(rest, READ_PART(value->{v.value.lower()}));\n" for v in self.variants)
+        cases = (
+            f"    case {v.tag}: /* {v.value} */\n        return {v.name}_read(rest, READ_PART(value->{v.value.lower()}));\n"
+            for v in self.variants
+        )
         return f"""static bool {self.name}_read_variant(struct slice rest, struct {self.struct} *value)
 {{
     switch ((uint32_t)value->{self.tag()}) {{
@@ -328,7 +348,11 @@ class Codec:
 """
 
     def walk(self, m):
-        inner = f"{self.inner(m).name}_read(field.bytes, &(struct {self.inner(m).struct}){{0}})" if m.is_message else "field.value > 0"
+        inner = (
+            f"{self.inner(m).name}_read(field.bytes, &(struct {self.inner(m).struct}){{0}})"
+            if m.is_message
+            else "field.value > 0"
+        )
         wire = "WIRE_BYTES" if m.is_message else "WIRE_VARINT"
         return f"{m.count} < {m.options.get('max', 'UINT32_MAX')} && field.type == {wire} && {inner} && read_item(&value->{m.name}, &{m.count}, at, in.at)"
 
@@ -343,8 +367,12 @@ class Codec:
         if m.is_message:
             item = f"*READ_ITEM(value->{m.name}, {m.count})"
         if "list" in m:
-            return f"READ_LIST(arena, &in, {m.number}, value->{m.name}, {m.count}) && " + self.take_one(m, item, item.removeprefix("*") if m.is_message else "&" + item)
-        return f"{m.count} < ARRAY_LEN(value->{m.name}) && " + self.take_one(m, item, item.removeprefix("*") if m.is_message else "&" + item)
+            return f"READ_LIST(arena, &in, {m.number}, value->{m.name}, {m.count}) && " + self.take_one(
+                m, item, item.removeprefix("*") if m.is_message else "&" + item
+            )
+        return f"{m.count} < ARRAY_LEN(value->{m.name}) && " + self.take_one(
+            m, item, item.removeprefix("*") if m.is_message else "&" + item
+        )
 
     def take_one(self, m, value, address):
         kind, most = m.field.type, m.options.get("max")
@@ -359,7 +387,9 @@ class Codec:
             wire = "WIRE_FIXED64" if kind == Field.TYPE_FIXED64 else "WIRE_VARINT"
             return f"READ_NUMBER(&field, {wire}, {most or 'UINT64_MAX'}, {value})"
         macro = "READ_STRING" if kind == Field.TYPE_STRING else "READ_BYTES"
-        return f"{macro}(&field, {most or 'SIZE_MAX'}, {value})" + (" && slice_is_text(field.bytes, false)" if "text" in m else "")
+        return f"{macro}(&field, {most or 'SIZE_MAX'}, {value})" + (
+            " && slice_is_text(field.bytes, false)" if "text" in m else ""
+        )
 
     def read_cases(self):
         """Returns the `case` of each field, and the number of required fields."""
@@ -423,7 +453,13 @@ class Codec:
         return f"{self.hasher()}\n{{\n{self.hash_fields()}    return hash;\n}}\n"
 
     def bodies(self):
-        parts = [(self.only != "read", self.write_body), (self.only != "write", self.read_body), (self.walked, self.walk_body), (self.clears, self.clear_body), (self.hashes, self.hash_body)]
+        parts = [
+            (self.only != "read", self.write_body),
+            (self.only != "write", self.read_body),
+            (self.walked, self.walk_body),
+            (self.clears, self.clear_body),
+            (self.hashes, self.hash_body),
+        ]
         return "\n".join(body() for wanted, body in parts if wanted)
 
 
@@ -450,7 +486,10 @@ class OneofCodec(Codec):
         self.filled = [a for a in self.alternatives if a.codec.members]  # C has no empty structs.
 
     def is_object(self, field):
-        return field.type == Field.TYPE_MESSAGE and field.type_name[1:].rpartition(".")[0] != self.full_name.rpartition(".")[0]
+        return (
+            field.type == Field.TYPE_MESSAGE
+            and field.type_name[1:].rpartition(".")[0] != self.full_name.rpartition(".")[0]
+        )
 
     def make_codec(self, alternative, inner):
         section = {"prefix": f"{self.name}_{alternative.name}", "struct": "new"}
@@ -462,7 +501,11 @@ class OneofCodec(Codec):
         return codec
 
     def switch(self, statement):
-        cases = (f"    case {a.number}: /* {a.field.name} */\n        {statement(a)};\n        break;\n" for a in self.alternatives if statement(a))
+        cases = (
+            f"    case {a.number}: /* {a.field.name} */\n        {statement(a)};\n        break;\n"
+            for a in self.alternatives
+            if statement(a)
+        )
         return f"    switch ((uint32_t)value->{self.oneof}) {{\n{''.join(cases)}    }}\n"
 
     # --- Header
@@ -478,7 +521,9 @@ class OneofCodec(Codec):
         return f"{self.enum} {{\n{enum}}};\n{structs}{super().declaration()}"
 
     def prototypes(self):
-        text = super().prototypes() + "".join(f"{signature};\n" for _, functions in self.helpers() for signature, _ in functions)
+        text = super().prototypes() + "".join(
+            f"{signature};\n" for _, functions in self.helpers() for signature, _ in functions
+        )
         if self.layouts:
             text += "".join(f"extern const struct message_layout {layout_name(name)};\n" for name in self.layouts)
             text += f"#define {self.name.upper()}_LAYOUT_FIELDS {sum(len(self.schema.messages[name].field) for name in self.layouts)}\n"
@@ -490,37 +535,63 @@ class OneofCodec(Codec):
         def write(a):
             fields = f"{a.codec.name}_write(out, &value->{a.name})" if a.codec.members else "(void)0"
             return f"WRITE_MESSAGE(out, {a.number}, {fields})"
+
         return self.switch(write) + super().write_fields(first, end)
 
     def read_cases(self):
         def read(a):
-            fields = f"{a.codec.name}_read(field.bytes, READ_PART(value->{a.name}))" if a.codec.members else "field.bytes.len == 0"
+            fields = (
+                f"{a.codec.name}_read(field.bytes, READ_PART(value->{a.name}))"
+                if a.codec.members
+                else "field.bytes.len == 0"
+            )
             return f"READ_ALTERNATIVE(&field, value->{self.oneof}) && {fields}"
+
         cases, required = super().read_cases()
         return "".join(read_case(a, read(a), True) for a in self.alternatives) + cases, required + 1
 
     def hash_fields(self):
         tag = f"    hash = hash_number_field(hash, 0, value->{self.oneof});\n"
-        return tag + self.switch(lambda a: a.codec.members and f"hash = {a.codec.name}_hash(hash, &value->{a.name})") + super().hash_fields()
+        return (
+            tag
+            + self.switch(lambda a: a.codec.members and f"hash = {a.codec.name}_hash(hash, &value->{a.name})")
+            + super().hash_fields()
+        )
 
     def helpers(self):
         """Yields a table, and the signature and body of each function that uses the table."""
         tag, struct = self.oneof, f"struct {self.struct}"
         names = "".join(f'    [{a.number}] = "{a.field.name.upper()}",\n' for a in self.alternatives)
         yield f"static const char *const names[] = {{\n{names}}};\n", [
-            (f"const char *{self.name}_{tag}_name({self.enum} {tag})",
-             f'return (size_t){tag} < ARRAY_LEN(names) && names[{tag}] != NULL ? names[{tag}] : "UNKNOWN";')]
+            (
+                f"const char *{self.name}_{tag}_name({self.enum} {tag})",
+                f'return (size_t){tag} < ARRAY_LEN(names) && names[{tag}] != NULL ? names[{tag}] : "UNKNOWN";',
+            )
+        ]
         for name in self.accessors:
-            found = [(a, m) for a in self.alternatives for m in a.codec.members if m.name == name or (name == "object" and self.is_object(m.field))]
+            found = [
+                (a, m)
+                for a in self.alternatives
+                for m in a.codec.members
+                if m.name == name or (name == "object" and self.is_object(m.field))
+            ]
             (kind,) = {a.codec.c_type(m) for a, m in found}
             offsets = "".join(f"    [{a.number}] = offsetof({struct}, {a.name}.{m.name}),\n" for a, m in found)
             table, has = f"{name}_offsets", f"{self.name}_has_{name}"
             yield f"static const uint16_t {table}[] = {{\n{offsets}}};\n", [
-                (f"bool {has}({self.enum} {tag})", f"return (size_t){tag} < ARRAY_LEN({table}) && {table}[{tag}] != 0;"),
-                (f"{kind} {self.name}_get_{name}(const {struct} *value)",
-                 f"if (!{has}(value->{tag}))\n        return ({kind}){{0}};\n    return *(const {kind} *)((const char *)value + {table}[value->{tag}]);"),
-                (f"void {self.name}_set_{name}({struct} *value, {kind} {name})",
-                 f"CHECK({has}(value->{tag}));\n    *({kind} *)((char *)value + {table}[value->{tag}]) = {name};")]
+                (
+                    f"bool {has}({self.enum} {tag})",
+                    f"return (size_t){tag} < ARRAY_LEN({table}) && {table}[{tag}] != 0;",
+                ),
+                (
+                    f"{kind} {self.name}_get_{name}(const {struct} *value)",
+                    f"if (!{has}(value->{tag}))\n        return ({kind}){{0}};\n    return *(const {kind} *)((const char *)value + {table}[value->{tag}]);",
+                ),
+                (
+                    f"void {self.name}_set_{name}({struct} *value, {kind} {name})",
+                    f"CHECK({has}(value->{tag}));\n    *({kind} *)((char *)value + {table}[value->{tag}]) = {name};",
+                ),
+            ]
 
     def contained(self, schema, name, seen):
         """Yields the full names of a message and of all messages that it can contain."""
@@ -533,14 +604,19 @@ class OneofCodec(Codec):
 
     def layout_body(self, name):
         fields = self.schema.messages[name].field
-        rows = "".join(f"{{{f.number}, {'&' + layout_name(f.type_name) if f.type == Field.TYPE_MESSAGE else 'NULL'}}}, " for f in fields)
+        rows = "".join(
+            f"{{{f.number}, {'&' + layout_name(f.type_name) if f.type == Field.TYPE_MESSAGE else 'NULL'}}}, "
+            for f in fields
+        )
         return f"const struct message_layout {layout_name(name)} = {{(const struct field_layout[]){{{rows}{{0, NULL}}}}}};\n"
 
     def bodies(self):
         parts = []
         for codec in self.own.values():
             if codec.members:
-                parts += [codec.write_range("", 0, 1 << 29), codec.read_body()] + ([codec.hash_body()] if self.hashes else [])
+                parts += [codec.write_range("", 0, 1 << 29), codec.read_body()] + (
+                    [codec.hash_body()] if self.hashes else []
+                )
         parts.append(super().bodies())
         for table, functions in self.helpers():
             parts += [table, *(f"{signature}\n{{\n    {body}\n}}\n" for signature, body in functions)]
@@ -556,7 +632,9 @@ def numbers(schema, package, prefix):
     """Returns a C enum of the field numbers of all messages in a package."""
     for name, message in schema.messages.items():
         if name.rpartition(".")[0] == "." + package and message.field:
-            lines = (f"    {prefix}_{snake(message.name)}_{field.name} = {field.number},".upper() for field in message.field)
+            lines = (
+                f"    {prefix}_{snake(message.name)}_{field.name} = {field.number},".upper() for field in message.field
+            )
             yield "enum {\n" + "\n".join(lines) + "\n};\n"
 
 
@@ -578,7 +656,9 @@ def main():
         elsewhere = set(codecs)
         for name in sections.sections():
             if name != "codec":
-                codecs[name] = (OneofCodec if "oneof" in sections[name] else Codec)(name, sections[name], schema, codecs)
+                codecs[name] = (OneofCodec if "oneof" in sections[name] else Codec)(
+                    name, sections[name], schema, codecs
+                )
     written = [codec for name, codec in codecs.items() if name not in elsewhere]
     for codec in codecs.values():
         for member in codec.members:
@@ -586,7 +666,12 @@ def main():
                 codec.inner(member).walked = True
     with open(header, "w") as file:
         file.write("/* Generated by proto/codecs.py, which documents these functions. */\n#pragma once\n")
-        file.write(includes + "\n" + "".join("".join(numbers(schema, *word.split(":"))) for word in config["codec"].get("numbers", "").split()) + "\n".join(codec.prototypes() for codec in written))
+        file.write(
+            includes
+            + "\n"
+            + "".join("".join(numbers(schema, *word.split(":"))) for word in config["codec"].get("numbers", "").split())
+            + "\n".join(codec.prototypes() for codec in written)
+        )
     with open(source, "w") as file:
         file.write("".join(f'#include "{name}"\n' for name in config["codec"]["header"].split()))
         file.write('#include "proto/codec_fields.h"\n\n')

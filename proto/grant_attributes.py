@@ -44,16 +44,23 @@ def read_fields(path):
         comments = {tuple(at.path): " ".join(at.leading_comments.split()) for at in file.source_code_info.location}
         for i, message in enumerate(file.message_type):
             # In descriptor.proto, message_type is field 4 of a file, and `field` is field 2 of a message.
-            messages[f"{file.package}.{message.name}"] = [(field, comments[4, i, 2, j]) for j, field in enumerate(message.field)]
+            messages[f"{file.package}.{message.name}"] = [
+                (field, comments[4, i, 2, j]) for j, field in enumerate(message.field)
+            ]
     return messages
 
 
 def parse_attribute(field, comment, messages):
     marker = MARKER.fullmatch(comment)
     if marker is None or field.type not in LISTS or field.label == Field.LABEL_REPEATED:
-        sys.exit(f'{STORED_IN}.{field.name}: an attribute must be a string or uint32 with a description and "+attribute max=N level=N"')
+        sys.exit(
+            f'{STORED_IN}.{field.name}: an attribute must be a string or uint32 with a description and "+attribute max=N level=N"'
+        )
     for name in PUBLISHED_IN:
-        if not any((other.name, other.type, other.label) == (field.name, field.type, field.label) for other, _ in messages[name]):
+        if not any(
+            (other.name, other.type, other.label) == (field.name, field.type, field.label)
+            for other, _ in messages[name]
+        ):
             sys.exit(f"{STORED_IN}.{field.name}: add a field of the same name and type to {name}")
     return Attribute(field, marker[1][0].lower() + marker[1][1:], marker[2], int(marker[3]))
 
@@ -68,9 +75,14 @@ def format_row(attribute):
 def main():
     descriptors, output = map(pathlib.Path, sys.argv[1:])
     messages = read_fields(descriptors)
-    attributes = [parse_attribute(field, comment, messages) for field, comment in messages[STORED_IN] if "+attribute" in comment]
+    attributes = [
+        parse_attribute(field, comment, messages) for field, comment in messages[STORED_IN] if "+attribute" in comment
+    ]
     attributes.sort(key=lambda attribute: attribute.field.number)
-    lists = (f"#define {name}(X)" + "".join(format_row(a) for a in attributes if a.field.type == kind) + "\n" for kind, name in LISTS.items())
+    lists = (
+        f"#define {name}(X)" + "".join(format_row(a) for a in attributes if a.field.type == kind) + "\n"
+        for kind, name in LISTS.items()
+    )
     text = HEADER.format(lists="".join(lists), levels="".join(f" X({a.field.number}, {a.level})" for a in attributes))
     # Almost every source file includes this header, so an unrelated change of the schema must not rewrite the file.
     if not output.exists() or output.read_text() != text:

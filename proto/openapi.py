@@ -56,7 +56,10 @@ class Comments:
     """The comments of a file's declarations, each joined into one line."""
 
     def __init__(self, file):
-        self.by_path = {tuple(location.path): location.leading_comments + location.trailing_comments for location in file.source_code_info.location}
+        self.by_path = {
+            tuple(location.path): location.leading_comments + location.trailing_comments
+            for location in file.source_code_info.location
+        }
 
     def of(self, *path):
         return " ".join(line.strip() for line in self.by_path.get(path, "").splitlines()).strip()
@@ -68,7 +71,10 @@ def field_schema(field):
 
 
 def message_schema(message, comments, path):
-    properties = {field.name: add_description(field_schema(field), comments.of(*path, MESSAGE_FIELD, i)) for i, field in enumerate(message.field)}
+    properties = {
+        field.name: add_description(field_schema(field), comments.of(*path, MESSAGE_FIELD, i))
+        for i, field in enumerate(message.field)
+    }
     text = [comments.of(*path)]
     for i in range(len(message.oneof_decl)):
         members = [field.name for field in message.field if field.HasField("oneof_index") and field.oneof_index == i]
@@ -104,7 +110,10 @@ def response_of(method):
     if not method.server_streaming:
         return {"description": "The response message.", "content": {"application/json": {"schema": message}}}
     events = {"type": "string", "contentMediaType": "application/json", "contentSchema": message}
-    return {"description": "A stream of events, each with one response message as its data.", "content": {"text/event-stream": {"schema": events}}}
+    return {
+        "description": "A stream of events, each with one response message as its data.",
+        "content": {"text/event-stream": {"schema": events}},
+    }
 
 
 def build_operation(service, method, text, suffix=""):
@@ -120,7 +129,12 @@ def path_item(service, method, text):
     message = {"application/json": {"schema": reference(method.input_type)}}
     item = {"post": {**build_operation(service, method, text), "requestBody": {"content": message}}}
     if method.server_streaming and method.options.idempotency_level == MethodOptions.NO_SIDE_EFFECTS:
-        last = {"name": "Last-Event-ID", "in": "header", "description": "Resumes the stream after the event with this ID.", "schema": {"type": "string"}}
+        last = {
+            "name": "Last-Event-ID",
+            "in": "header",
+            "description": "Resumes the stream after the event with this ID.",
+            "schema": {"type": "string"},
+        }
         query = {"name": "message", "in": "query", "description": "The request message.", "content": message}
         item["get"] = {**build_operation(service, method, text, ".get"), "parameters": [query, last]}
     return item
@@ -160,16 +174,27 @@ def build_document(files, version):
                 if not method.client_streaming:
                     text = comments.of(SERVICE, i, SERVICE_METHOD, j)
                     paths[f"/{PACKAGE}.{service.name}/{method.name}"] = path_item(service.name, method, text)
-    error = {"type": "object", "required": ["code"], "properties": {"code": {"type": "string"}, "message": {"type": "string"}}}
+    error = {
+        "type": "object",
+        "required": ["code"],
+        "properties": {"code": {"type": "string"}, "message": {"type": "string"}},
+    }
     return {
         "openapi": "3.1.0",
-        "info": {"title": "Lapse", "version": version, "description": DESCRIPTION, "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"}},
+        "info": {
+            "title": "Lapse",
+            "version": version,
+            "description": DESCRIPTION,
+            "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
+        },
         "security": [{"certificate": []}],
         "tags": tags,
         "paths": paths,
         "components": {
             "schemas": select_schemas(paths, schemas),
-            "responses": {"Error": {"description": "The request failed.", "content": {"application/json": {"schema": error}}}},
+            "responses": {
+                "Error": {"description": "The request failed.", "content": {"application/json": {"schema": error}}}
+            },
             "securitySchemes": {"certificate": {"type": "mutualTLS", "description": "The client's certificate."}},
         },
     }

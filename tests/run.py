@@ -62,8 +62,11 @@ class Test:
         """Returns whether the failure must not be retried, because a pause of the machine cannot explain it."""
         failed = re.findall(r"^(?:FAIL|ERROR): (\w+)", self.output, flags=re.M)
         page = GUARANTEES.read_text(encoding="utf-8")
-        return (self.suites.isdisjoint(RETRYABLE_SUITES) or FINAL.search(self.output) is not None
-                or any(name.startswith("test_G") or f"`{name}`" in page for name in failed))
+        return (
+            self.suites.isdisjoint(RETRYABLE_SUITES)
+            or FINAL.search(self.output) is not None
+            or any(name.startswith("test_G") or f"`{name}`" in page for name in failed)
+        )
 
     def pauses(self, pauses):
         return [pause for pause in pauses if pause.begin < self.end and pause.begin + pause.length > self.begin]
@@ -81,8 +84,12 @@ class Run:
         """Runs tests. Returns their results, and whether meson exited with 0."""
         noted = self.logs / f"{logbase}.json"
         noted.unlink(missing_ok=True)
-        code = subprocess.call(["meson", "test", "-C", self.build, "--no-rebuild", "--print-errorlogs", "--logbase", logbase, *args])
-        return [Test(line) for line in noted.read_text(encoding="utf-8").splitlines()] if noted.exists() else [], code == 0
+        code = subprocess.call(
+            ["meson", "test", "-C", self.build, "--no-rebuild", "--print-errorlogs", "--logbase", logbase, *args]
+        )
+        return [
+            Test(line) for line in noted.read_text(encoding="utf-8").splitlines()
+        ] if noted.exists() else [], code == 0
 
     def run_recording_pauses(self, args):
         """Runs tests like meson(), and also returns the machine's pauses during the run."""
@@ -91,13 +98,21 @@ class Run:
             self.log(end).unlink(missing_ok=True)
         # If machine-pauses cannot run, it prints the reason, and no test is retried.
         with open(self.log(".pauses"), "w", encoding="utf-8") as file:
-            meter = subprocess.Popen(["sh", "-c", 'exec "$0"', f"{self.build}/tests/pauses/machine-pauses"], stdin=subprocess.DEVNULL, stdout=file)
+            meter = subprocess.Popen(
+                ["sh", "-c", 'exec "$0"', f"{self.build}/tests/pauses/machine-pauses"],
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+            )
         try:
             tests, content = self.meson(self.logbase, *args)
         finally:
             meter.terminate()
             meter.wait()
-        return tests, content, [Pause(*map(float, line.split())) for line in self.log(".pauses").read_text(encoding="utf-8").splitlines()]
+        return (
+            tests,
+            content,
+            [Pause(*map(float, line.split())) for line in self.log(".pauses").read_text(encoding="utf-8").splitlines()],
+        )
 
     def retry(self, test, pauses, args):
         """Retries a test alone, prints the outcome, and returns whether it passed."""
@@ -108,9 +123,13 @@ class Run:
         suites = [f"--suite={suite}" for suite in test.suites]
         tests, content = self.meson(f"{self.logbase}-again", f"--timeout-multiplier={multiplier}", *suites, test.name)
         passed = content and [test.result for test in tests] == ["OK"]
-        print(f"\nRetried: \"{test.name}\" failed while the machine was paused, and {'passed' if passed else 'failed again'} alone.")
+        print(
+            f"\nRetried: \"{test.name}\" failed while the machine was paused, and {'passed' if passed else 'failed again'} alone."
+        )
         for pause in pauses:
-            print(f"  {time.strftime('%H:%M:%S', time.localtime(pause.begin))}: CPU {pause.processor:.0f} was paused for {pause.length:.1f} s")
+            print(
+                f"  {time.strftime('%H:%M:%S', time.localtime(pause.begin))}: CPU {pause.processor:.0f} was paused for {pause.length:.1f} s"
+            )
         print(f"  logs: {self.log('-first.txt')}, {self.log('-again.txt')}")
         return passed
 

@@ -48,7 +48,10 @@ def tests_by_kind(directory):
             except ValueError:
                 sys.exit(f"times.py: {log} has a line that isn't whole: do tests run just now?")
             suites, _, name = test["name"].rpartition(" / ")
-            kind = next((KINDS[suite] for suite in suites.partition(":")[2].split("+") if suite in KINDS), "end to end, and others")
+            kind = next(
+                (KINDS[suite] for suite in suites.partition(":")[2].split("+") if suite in KINDS),
+                "end to end, and others",
+            )
             kinds[kind].append((test["starttime"], test["duration"], name))
     return sorted(kinds.items(), reverse=True)
 
@@ -60,8 +63,11 @@ def rows(directory):
     yield f"`{directory.name}/`: build", steps, f"{len(steps)} steps; tests {100 * in_tests / max(1, sum(took for _, took, _ in steps)):.0f} %"
     for kind, tests in tests_by_kind(directory):
         slowest = sorted(tests, key=lambda test: -test[1])[:SLOWEST]
-        yield (f"its {len(tests)} tests: {kind}", tests,
-               f"{sum(took for _, took, _ in tests):,.0f} s in all: {', '.join(f'{name} {took:.0f}' for _, took, name in slowest)}")
+        yield (
+            f"its {len(tests)} tests: {kind}",
+            tests,
+            f"{sum(took for _, took, _ in tests):,.0f} s in all: {', '.join(f'{name} {took:.0f}' for _, took, name in slowest)}",
+        )
 
 
 def main(*names):

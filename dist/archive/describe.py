@@ -42,8 +42,14 @@ def find_package(file):
     path = str(pathlib.Path(file).resolve())
     owner = re.search(r"^(\S+): ", query("--search", path, path.removeprefix("/usr")), re.M)
     if owner is None:
-        sys.exit(f"cannot determine the licence of {file}, because it belongs to no Debian package; build with Debian's library")
-    return Package(*query("--show", "--showformat=${Package} ${Version} ${Architecture} ${source:Package} ${source:Version}", owner[1]).split())
+        sys.exit(
+            f"cannot determine the licence of {file}, because it belongs to no Debian package; build with Debian's library"
+        )
+    return Package(
+        *query(
+            "--show", "--showformat=${Package} ${Version} ${Architecture} ${source:Package} ${source:Version}", owner[1]
+        ).split()
+    )
 
 
 def copy_licences(tree, packages):
@@ -62,20 +68,49 @@ def format_sources(tree, packages):
 
 def describe_package(tree, package, paths):
     """Returns the component of a package. Vulnerability scanners find Debian's advisories by the qualifiers of its package URL."""
-    qualifiers = {"arch": package.architecture, "distro": f"{SYSTEM['ID']}-{SYSTEM['VERSION_ID']}", "upstream": f"{package.source}@{package.source_version}"}
+    qualifiers = {
+        "arch": package.architecture,
+        "distro": f"{SYSTEM['ID']}-{SYSTEM['VERSION_ID']}",
+        "upstream": f"{package.source}@{package.source_version}",
+    }
     url = f"pkg:deb/{SYSTEM['ID']}/{urllib.parse.quote(package.name)}@{urllib.parse.quote(package.version)}?{urllib.parse.urlencode(qualifiers)}"
-    files = [{"type": "file", "name": path, "hashes": [{"alg": "SHA-256", "content": hashlib.sha256((tree / path).read_bytes()).hexdigest()}]}
-             for path in paths if (tree / path).is_file()]
-    return {"type": "library", "bom-ref": package.name, "name": package.name, "version": package.version, "purl": url,
-            "licenses": [{"license": {"name": f"See licenses/{package.name}"}}],
-            "evidence": {"occurrences": [{"location": path} for path in paths]}, "components": files}
+    files = [
+        {
+            "type": "file",
+            "name": path,
+            "hashes": [{"alg": "SHA-256", "content": hashlib.sha256((tree / path).read_bytes()).hexdigest()}],
+        }
+        for path in paths
+        if (tree / path).is_file()
+    ]
+    return {
+        "type": "library",
+        "bom-ref": package.name,
+        "name": package.name,
+        "version": package.version,
+        "purl": url,
+        "licenses": [{"license": {"name": f"See licenses/{package.name}"}}],
+        "evidence": {"occurrences": [{"location": path} for path in paths]},
+        "components": files,
+    }
 
 
 def build_sbom(tree, version, packages):
-    lapse = {"type": "application", "bom-ref": "lapse", "name": "lapse", "version": version, "licenses": [{"license": {"id": "Apache-2.0"}}]}
-    return {"bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1, "metadata": {"component": lapse},
-            "components": [describe_package(tree, package, paths) for package, paths in sorted(packages.items())],
-            "dependencies": [{"ref": "lapse", "dependsOn": sorted(package.name for package in packages)}]}
+    lapse = {
+        "type": "application",
+        "bom-ref": "lapse",
+        "name": "lapse",
+        "version": version,
+        "licenses": [{"license": {"id": "Apache-2.0"}}],
+    }
+    return {
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.5",
+        "version": 1,
+        "metadata": {"component": lapse},
+        "components": [describe_package(tree, package, paths) for package, paths in sorted(packages.items())],
+        "dependencies": [{"ref": "lapse", "dependsOn": sorted(package.name for package in packages)}],
+    }
 
 
 def main(directory, version):

@@ -8,24 +8,30 @@ import asyncio, json, os, socket, ssl, struct, sys, urllib.request
 
 PORT, HOST, TARGET_PORT, RESOURCE, CERTIFICATE, KEY, CA_FILE = sys.argv[1:]
 AGENT = os.environ.get("LAPSE_AGENT", "http://127.0.0.1:7480")
-program = {}      # Contains {"program": ID of this run} while the event stream is open.
+program = {}  # Contains {"program": ID of this run} while the event stream is open.
 connections = {}  # Maps a connection's name to its client and target streams.
+
 
 async def ask(path, question):
     body = json.dumps(program | question).encode()
     request = urllib.request.Request(AGENT + path, body, {"Content-Type": "application/json"})
     return json.load(await asyncio.to_thread(urllib.request.urlopen, request, timeout=10))
 
+
 def cut(name):
     for side in connections.get(name, []):
         sock = side.get_extra_info("socket")
         if sock is not None and sock.fileno() != -1:  # One side may already be closed.
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # Discard the kernel's send buffer.
+            sock.setsockopt(
+                socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
+            )  # Discard the kernel's send buffer.
             side.transport.abort()
+
 
 def close(side):
     if not side.is_closing():  # After a second close(), asyncio can no longer abort a TLS connection.
         side.close()
+
 
 async def follow_agent():
     while True:
@@ -40,10 +46,13 @@ async def follow_agent():
             print("lost the connection to the agent:", error, file=sys.stderr)
         program.clear()
         before = list(connections)  # Close the existing connections, because a new stream confirms that none are open.
-        while any(name in connections for name in before):  # The agent denies new connections until the stream is reopened.
+        while any(
+            name in connections for name in before
+        ):  # The agent denies new connections until the stream is reopened.
             [cut(name) for name in before]
             await asyncio.sleep(0.1)
         await asyncio.sleep(1)
+
 
 async def pass_on(reader, writer):
     try:
@@ -53,9 +62,12 @@ async def pass_on(reader, writer):
     finally:
         close(writer)
 
+
 async def serve(reader, writer):
     name = "{}:{}".format(*writer.get_extra_info("peername"))
-    sides = connections[name] = [writer]  # Record the connection first, because a close event can precede the response to the check.
+    sides = connections[name] = [
+        writer
+    ]  # Record the connection first, because a close event can precede the response to the check.
     try:
         who = ssl.DER_cert_to_PEM_cert(writer.get_extra_info("ssl_object").getpeercert(True))
         question = {"connection": name, "certificate": who, "resource": RESOURCE, "action": "connect"}
@@ -67,7 +79,10 @@ async def serve(reader, writer):
         close(writer)
         await asyncio.gather(*(side.wait_closed() for side in sides), return_exceptions=True)
         del connections[name]
-        await ask("/v1/connections", {"ended": name})  # Report only after both sockets are closed, because a revocation waits for this.
+        await ask(
+            "/v1/connections", {"ended": name}
+        )  # Report only after both sockets are closed, because a revocation waits for this.
+
 
 async def main():
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=CA_FILE)
@@ -76,5 +91,6 @@ async def main():
     # Bind the port before opening the stream. A new stream confirms that the previous run has exited, and a free port proves it.
     server = await asyncio.start_server(serve, "127.0.0.1", PORT, ssl=tls)
     await asyncio.gather(server.serve_forever(), follow_agent())
+
 
 asyncio.run(main())

@@ -24,7 +24,10 @@ class Cache:
 
     def __init__(self):
         self.grants, self.locks, self.is_complete = {}, {}, False
-        self.progress_at, self.progress_ms = None, 0  # The local time and the cluster time of the last progress message.
+        self.progress_at, self.progress_ms = (
+            None,
+            0,
+        )  # The local time and the cluster time of the last progress message.
 
     def apply(self, message):
         kind, event = message.WhichOneof("kind"), message.event
@@ -44,20 +47,39 @@ class Cache:
             self.locks[message.snapshot_lock.name] = message.snapshot_lock
         elif event.type == grant_pb2.EVENT_LOCKED:
             self.locks[event.lock.name] = event.lock
-        elif event.type == grant_pb2.EVENT_UNLOCKED and event.revision >= self.locks.get(event.lock.name, event.lock).revision:
+        elif (
+            event.type == grant_pb2.EVENT_UNLOCKED
+            and event.revision >= self.locks.get(event.lock.name, event.lock).revision
+        ):
             self.locks.pop(event.lock.name, None)
 
     def is_locked(self):
-        return any(covers(lock.target, RESOURCE) if lock.kind == objects_pb2.LOCK_RESOURCE
-                   else lock.kind == objects_pb2.LOCK_SUBJECT and SUBJECT in (lock.target, *lock.other_names) for lock in self.locks.values())
+        return any(
+            covers(lock.target, RESOURCE)
+            if lock.kind == objects_pb2.LOCK_RESOURCE
+            else lock.kind == objects_pb2.LOCK_SUBJECT and SUBJECT in (lock.target, *lock.other_names)
+            for lock in self.locks.values()
+        )
 
     def allows(self):
-        if not self.is_complete or self.progress_at is None or time.monotonic() - self.progress_at > TOLERANCE_S or self.is_locked():
+        if (
+            not self.is_complete
+            or self.progress_at is None
+            or time.monotonic() - self.progress_at > TOLERANCE_S
+            or self.is_locked()
+        ):
             return False
         now_ms = self.progress_ms + 1000 * (time.monotonic() - self.progress_at)
         # This example cannot verify a binding or count uses, so it ignores grants that have either.
-        return any(grant.subject == SUBJECT and covers(grant.resource, RESOURCE) and ACTION in grant.actions and now_ms < grant.deadline_ms
-                   and not grant.binding.ListFields() and not grant.max_uses for grant in self.grants.values())
+        return any(
+            grant.subject == SUBJECT
+            and covers(grant.resource, RESOURCE)
+            and ACTION in grant.actions
+            and now_ms < grant.deadline_ms
+            and not grant.binding.ListFields()
+            and not grant.max_uses
+            for grant in self.grants.values()
+        )
 
 
 def receive(stream, messages):
@@ -73,7 +95,9 @@ def decide_from(channel):
     """Yields the current decision at least ten times a second, until the stream fails or is silent for too long."""
     request = grants_pb2.WatchRequest(scope={"resource": RESOURCE}, snapshot=True, progress_ms=PROGRESS_MS)
     cache, messages, received_at = Cache(), queue.Queue(), time.monotonic()
-    threading.Thread(target=receive, args=(grants_pb2_grpc.GrantsStub(channel).Watch(request), messages), daemon=True).start()
+    threading.Thread(
+        target=receive, args=(grants_pb2_grpc.GrantsStub(channel).Watch(request), messages), daemon=True
+    ).start()
     while time.monotonic() - received_at < 3 * PROGRESS_MS / 1000:
         try:
             if (message := messages.get(timeout=0.1)) is None:
@@ -86,7 +110,9 @@ def decide_from(channel):
 
 
 def decide():
-    files = (pathlib.Path(os.environ[name]).read_bytes() for name in ("LAPSE_CA_FILE", "LAPSE_KEY", "LAPSE_CERTIFICATE"))
+    files = (
+        pathlib.Path(os.environ[name]).read_bytes() for name in ("LAPSE_CA_FILE", "LAPSE_KEY", "LAPSE_CERTIFICATE")
+    )
     credentials = grpc.ssl_channel_credentials(*files)
     for endpoint in itertools.cycle(os.environ["LAPSE_ENDPOINTS"].split(",")):
         with grpc.secure_channel(endpoint, credentials) as channel:

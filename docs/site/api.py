@@ -16,15 +16,26 @@ NUMBERS = {kind: name[5:].lower() for name, kind in descriptor_pb2.FieldDescript
 def descriptors(folder):
     with tempfile.TemporaryDirectory() as scratch:
         out = pathlib.Path(scratch) / "set"
-        subprocess.run(["protoc", f"-I{folder}", "--include_source_info", f"--descriptor_set_out={out}",
-                        *sorted(folder.glob("lapse/v1/*.proto"))], check=True)
+        subprocess.run(
+            [
+                "protoc",
+                f"-I{folder}",
+                "--include_source_info",
+                f"--descriptor_set_out={out}",
+                *sorted(folder.glob("lapse/v1/*.proto")),
+            ],
+            check=True,
+        )
         return descriptor_pb2.FileDescriptorSet.FromString(out.read_bytes()).file
 
 
 class Page:
     def __init__(self, file, homes):
         self.file, self.homes = file, homes
-        self.comments = {tuple(place.path): place.leading_comments + place.trailing_comments for place in file.source_code_info.location}
+        self.comments = {
+            tuple(place.path): place.leading_comments + place.trailing_comments
+            for place in file.source_code_info.location
+        }
 
     def comment(self, *path):
         """Returns the comment at `path` as Markdown, with its wrapped lines joined."""
@@ -45,7 +56,10 @@ class Page:
 
     def message(self, i, message):
         yield f"## {message.name}\n\n{self.comment(MESSAGES, i)}"
-        rows = [f"| {field.number} | `{field.name}` | {self.type(field)} | {self.comment(MESSAGES, i, 2, j)} |" for j, field in enumerate(message.field)]
+        rows = [
+            f"| {field.number} | `{field.name}` | {self.type(field)} | {self.comment(MESSAGES, i, 2, j)} |"
+            for j, field in enumerate(message.field)
+        ]
         if rows:
             yield "\n".join(["| Number | Field | Type | Description |", "|---|---|---|---|", *rows])
 
@@ -55,7 +69,10 @@ class Page:
 
     def enum(self, i, enum):
         yield f"## {enum.name}\n\n{self.comment(ENUMS, i)}"
-        rows = [f"| {value.number} | `{value.name}` | {self.comment(ENUMS, i, 2, j)} |" for j, value in enumerate(enum.value)]
+        rows = [
+            f"| {value.number} | `{value.name}` | {self.comment(ENUMS, i, 2, j)} |"
+            for j, value in enumerate(enum.value)
+        ]
         yield "\n".join(["| Number | Value | Description |", "|---|---|---|", *rows])
 
     def text(self):
@@ -74,7 +91,9 @@ class Page:
 def pages(folder):
     """Returns a dictionary that maps the name of each .proto file to its Markdown page."""
     files = descriptors(folder)
-    homes = {thing.name: pathlib.Path(file.name).name for file in files for thing in [*file.message_type, *file.enum_type]}
+    homes = {
+        thing.name: pathlib.Path(file.name).name for file in files for thing in [*file.message_type, *file.enum_type]
+    }
     markdown = {}
     for file in files:
         page = Page(file, homes)

@@ -25,7 +25,9 @@ class Page(html.parser.HTMLParser):
 
 def faults(pages):
     for page in pages.values():
-        yield from (f"{page.path}: loads the external resource {url}" for url in page.loads if urllib.parse.urlsplit(url).netloc)
+        yield from (
+            f"{page.path}: loads the external resource {url}" for url in page.loads if urllib.parse.urlsplit(url).netloc
+        )
         for link in page.links:
             parts = urllib.parse.urlsplit(link)
             if parts.scheme or parts.netloc:

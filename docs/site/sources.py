@@ -34,8 +34,13 @@ def manual_name(manual):
 
 def manual_page(path):
     """Converts a manual page. Its headings become Markdown, so that they appear in the menu. The body remains HTML with mandoc's anchors."""
-    body = subprocess.run(["mandoc", "-T", "html", "-O", f"fragment,man=%N.%S.html;{DEBIAN}", path.name], cwd=path.parent,
-                          check=True, capture_output=True, text=True).stdout
+    body = subprocess.run(
+        ["mandoc", "-T", "html", "-O", f"fragment,man=%N.%S.html;{DEBIAN}", path.name],
+        cwd=path.parent,
+        check=True,
+        capture_output=True,
+        text=True,
+    ).stdout
     body = re.sub(r"</?section.*?>", "", re.search(r'<div class="manual-text">(.*)</div>', body, re.S)[1])
     parts = re.split(r'<h([12]) class="S[hs]" id="(.*?)">(.*?)</h\1>', body, flags=re.S)
     text = [f"# {manual_name(path)}"]
@@ -53,7 +58,11 @@ class Sources:
         self.root, self.generated_manual, self.out = root, generated_manual, out
         # The top-level directories whose README.md is linked from the architecture overview.
         self.directories = re.findall(r"\]\(\.\./(\w+)/README\.md\)", (root / ARCHITECTURE).read_text())
-        self.markdown_files = [*root.glob("*.md"), *root.glob("docs/**/*.md"), *(root / name / "README.md" for name in self.directories)]
+        self.markdown_files = [
+            *root.glob("*.md"),
+            *root.glob("docs/**/*.md"),
+            *(root / name / "README.md" for name in self.directories),
+        ]
 
     def write(self, name, text):
         path = self.out / name
@@ -86,7 +95,10 @@ class Sources:
     def folder(self, name, heading, about, pages):
         """Writes an index page that lists the pages of a folder."""
         entries = "\n".join(f"- [{text}]({page}.md)" for page, text in pages)
-        self.write(f"{name}/index.md", f"# {heading}\n\n{about}\n\n{entries}\n\n" + toctree(heading, [page for page, _ in pages]))
+        self.write(
+            f"{name}/index.md",
+            f"# {heading}\n\n{about}\n\n{entries}\n\n" + toctree(heading, [page for page, _ in pages]),
+        )
 
     def menu(self):
         """Returns a toctree for each section of docs/README.md, with the first link of each list item."""
@@ -104,18 +116,27 @@ class Sources:
         self.write("index.md", readme.read_text() + "\n" + self.menu())
         readme.unlink()
         design = (self.out / DESIGN_INDEX).read_text()
-        self.write(DESIGN_INDEX, design + "\n" + toctree("Design", re.findall(r"^- \[.*?\]\(([\w-]+)\.md\)", design, re.M)))
+        self.write(
+            DESIGN_INDEX, design + "\n" + toctree("Design", re.findall(r"^- \[.*?\]\(([\w-]+)\.md\)", design, re.M))
+        )
         readmes = toctree("Directories", [f"/{name}/README" for name in self.directories])
         self.write(ARCHITECTURE, (self.out / ARCHITECTURE).read_text() + "\n" + readmes)
         manuals = sorted([self.generated_manual, *(self.root / "docs/man").iterdir()], key=lambda path: path.name)
         for path in manuals:
             self.write(f"docs/man/{path.name}.md", manual_page(path))
-        self.folder("docs/man", "Manual pages", "The packages also install these pages, so you can read them with `man`, for example `man lapsed.conf`.", [(path.name, manual_name(path)) for path in manuals])
+        self.folder(
+            "docs/man",
+            "Manual pages",
+            "The packages also install these pages, so you can read them with `man`, for example `man lapsed.conf`.",
+            [(path.name, manual_name(path)) for path in manuals],
+        )
         self.write("docs/metrics.md", metrics.page(self.root))
         schemas = api.pages(self.root / "proto")
         for name, text in schemas.items():
             self.write(f"proto/lapse/v1/{name}.md", text)
-        self.folder("proto/lapse/v1", "gRPC API", api.ABOUT, [(name, title(text)) for name, text in sorted(schemas.items())])
+        self.folder(
+            "proto/lapse/v1", "gRPC API", api.ABOUT, [(name, title(text)) for name, text in sorted(schemas.items())]
+        )
 
 
 if __name__ == "__main__":

@@ -19,7 +19,11 @@ def execute(*command, **options):
 
 
 def checksums(directory):
-    return {str(path.relative_to(TREE)): hashlib.sha256(path.read_bytes()).hexdigest() for path in directory.rglob("*") if path.is_file()}
+    return {
+        str(path.relative_to(TREE)): hashlib.sha256(path.read_bytes()).hexdigest()
+        for path in directory.rglob("*")
+        if path.is_file()
+    }
 
 
 def query(package, fields):
@@ -33,8 +37,13 @@ class Contents(unittest.TestCase):
 
     def test_every_library_has_an_sbom_entry_a_licence_and_a_source(self):
         packages = json.loads((TREE / "sbom.cdx.json").read_text())["components"]
-        self.assertEqual({file["name"]: file["hashes"][0]["content"] for package in packages for file in package["components"]}, checksums(TREE / "lib"))
-        self.assertIn("libnanopb-dev", [package["name"] for package in packages], "statically linked code must be listed too")
+        self.assertEqual(
+            {file["name"]: file["hashes"][0]["content"] for package in packages for file in package["components"]},
+            checksums(TREE / "lib"),
+        )
+        self.assertIn(
+            "libnanopb-dev", [package["name"] for package in packages], "statically linked code must be listed too"
+        )
         for package in packages:
             name = package["name"]
             self.assertEqual(package["version"], query(name, "${Version}"))

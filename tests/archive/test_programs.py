@@ -29,7 +29,12 @@ from mariadb import Mariadb  # noqa: E402
 from provisioner import Provisioner  # noqa: E402
 
 SYSTEM, TREE = pathlib.Path(os.environ["ARCHIVE_SYSTEM"]), os.environ["ARCHIVE_TREE"]
-CA_BUNDLES = "etc/ssl/certs/ca-certificates.crt", "etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "etc/ssl/ca-bundle.pem", "etc/ssl/cert.pem"
+CA_BUNDLES = (
+    "etc/ssl/certs/ca-certificates.crt",
+    "etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    "etc/ssl/ca-bundle.pem",
+    "etc/ssl/cert.pem",
+)
 LAST_SYSCALL_OF_LINUX_5_9 = 439
 
 
@@ -37,7 +42,12 @@ def disable_newer_syscalls():
     """Installs a seccomp filter with which the system calls that Linux 5.9 lacks fail with ENOSYS, in this process and its descendants."""
     load_number, jump_if_greater, finish, allow, fail = 0x20, 0x25, 0x06, 0x7FFF0000, 0x00050000
     set_no_new_privs, set_seccomp, mode_filter = 38, 22, 2
-    steps = (load_number, 0, 0, 0), (jump_if_greater, 0, 1, LAST_SYSCALL_OF_LINUX_5_9), (finish, 0, 0, fail | errno.ENOSYS), (finish, 0, 0, allow)
+    steps = (
+        (load_number, 0, 0, 0),
+        (jump_if_greater, 0, 1, LAST_SYSCALL_OF_LINUX_5_9),
+        (finish, 0, 0, fail | errno.ENOSYS),
+        (finish, 0, 0, allow),
+    )
     program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
     libc = ctypes.CDLL(None, use_errno=True)
     assert libc.prctl(set_no_new_privs, 1, 0, 0, 0) == 0
@@ -84,7 +94,9 @@ class Programs(unittest.TestCase):
         self.assertEqual(read_process(pid, "comm"), "lapsed\n")
         self.assertTrue(read_process(pid, "cmdline").startswith("/usr/local/bin/lapsed\0--node-id=1\0"))
         self.assertIn(f"{TREE}/lib/libc.so.6", loaded_libraries(pid))
-        self.assertEqual([path for path in loaded_libraries(pid) if not path.startswith(TREE) and "/libnss_" not in path], [])
+        self.assertEqual(
+            [path for path in loaded_libraries(pid) if not path.startswith(TREE) and "/libnss_" not in path], []
+        )
 
     def test_every_command_finds_its_executable(self):
         for command in "agent", "mcp", "probe", "provisioner", "proxy":
@@ -107,7 +119,12 @@ class Programs(unittest.TestCase):
         gateway = self.enterContext(Gateway(self.cluster, "shell", ["/bin/sh", server]))
         self.assertEqual(Raw(gateway, None).request("tools/call", name="pid", arguments={}).status, 401)
         grant, token = gateway.token()
-        pid = Raw(gateway, token).initialize().request("tools/call", name="pid", arguments={}).result["content"][0]["text"]
+        pid = (
+            Raw(gateway, token)
+            .initialize()
+            .request("tools/call", name="pid", arguments={})
+            .result["content"][0]["text"]
+        )
         self.assertIn(server, read_process(pid, "cmdline"))
         self.assertNotIn(TREE, read_process(pid, "maps"))
         inherited = set(read_process(pid, "environ").split("\0"))
@@ -130,7 +147,9 @@ class Programs(unittest.TestCase):
         certificate, key, ca = pki.files("provider")
         issuer.at(f"login.example.org:{issuer.server.server_port}", certificate, key)
         issuer.people["dev1"], issuer.person = {"preferred_username": "dev1"}, "dev1"
-        self.browser = urllib.request.build_opener(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=ca)))
+        self.browser = urllib.request.build_opener(
+            urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=ca))
+        )
         self.assertRegex(self.log_in(Person(self.cluster, "untrusting"), code=4), "--trust")
         (SYSTEM / CA_BUNDLES[0]).unlink(missing_ok=True)
         for i, bundle in enumerate(CA_BUNDLES):
@@ -148,7 +167,9 @@ class Programs(unittest.TestCase):
 
     def test_name_service_modules_of_other_distributions_do_not_prevent_lookups(self):
         for modules in "files myhostname resolve [!UNAVAIL=return] dns", "files mdns4_minimal [NOTFOUND=return] dns":
-            with self.subTest(modules), self.system_file("etc/nsswitch.conf", f"passwd: compat systemd\nhosts: {modules}\n"):
+            with self.subTest(modules), self.system_file(
+                "etc/nsswitch.conf", f"passwd: compat systemd\nhosts: {modules}\n"
+            ):
                 self.assertIn("user:dev1", self.cluster.said("dev1", "whoami"))
 
     def test_the_openssl_configuration_of_a_newer_release_does_not_prevent_tls(self):
@@ -159,8 +180,15 @@ class Programs(unittest.TestCase):
         server = self.enterContext(Mariadb(settings=["--plugin-load-add=auth_ed25519"]))
         server.sql("CREATE USER lapse IDENTIFIED VIA ed25519 USING PASSWORD('secret')")
         options = self.cluster.dir / "mariadb.cnf"
-        provisioner = Provisioner(self.cluster, "provisioner", f"[database orders]\nkind = mariadb\nresource = db/prod/orders\nserver = {options}\nrole.read = orders_read\n")
-        for line, expected in ("", "client_ed25519 could not be loaded"), (f"plugin-dir = {TREE}/lib/mariadb\n", "GRANT PROCESS ON *.* TO 'lapse'"):
+        provisioner = Provisioner(
+            self.cluster,
+            "provisioner",
+            f"[database orders]\nkind = mariadb\nresource = db/prod/orders\nserver = {options}\nrole.read = orders_read\n",
+        )
+        for line, expected in ("", "client_ed25519 could not be loaded"), (
+            f"plugin-dir = {TREE}/lib/mariadb\n",
+            "GRANT PROCESS ON *.* TO 'lapse'",
+        ):
             options.write_text(f"[lapse]\nsocket = {server.socket}\nuser = lapse\npassword = secret\n{line}")
             options.chmod(0o600)
             self.assertIn(expected, provisioner.check()[0])

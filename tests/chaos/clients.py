@@ -29,7 +29,9 @@ class Access:
 
     def __init__(self, deployment, point, user):
         self.deployment, self.point, self.user = deployment, point, user
-        self.resources = contextlib.ExitStack()  # Client connections and accounts that are released when the user's visit (see workload.py) finishes.
+        self.resources = (
+            contextlib.ExitStack()
+        )  # Client connections and accounts that are released when the user's visit (see workload.py) finishes.
         self.grant = self.token = None
         self.expired_by = None  # For a short grant: a time at which its deadline has certainly passed.
         self.is_revoked = False

@@ -58,12 +58,14 @@ class Member:
 
     def helper_pids(self):
         """Returns the descendants that run `lapse` or one of its executables: the proxy's watchdog, the gateway's supervisors, the agent's privileged helper."""
+
         def descendants(pid):
             for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
                 for child in map(int, children.read_text().split()):
                     if any(executable.samefile(f"/proc/{child}/exe") for executable in LAPSE.parent.glob("lapse*")):
                         yield child
                         yield from descendants(child)
+
         pids = []
         with contextlib.suppress(OSError):  # A process exited during the scan.
             pids.extend(descendants(self.process.pid))
@@ -88,8 +90,16 @@ class Deployment:
         self.web_users.touch(0o644)
         self.web_port, self.agent_port = free_ports(2)
         self.agents = [self.create_agent(name, self.network.add_place()) for name in self.agent_names]
-        self.proxy = Member("pg-proxy", "proxy", self.network.add_place(), test_proxy.Proxy(self, "pg-proxy", lease_ms=self.lease_ms), signal.SIGINT)
-        self.provisioner = Member("pg-provisioner", "provisioner", self.network.add_place(), self.configure_provisioner("stock"))
+        self.proxy = Member(
+            "pg-proxy",
+            "proxy",
+            self.network.add_place(),
+            test_proxy.Proxy(self, "pg-proxy", lease_ms=self.lease_ms),
+            signal.SIGINT,
+        )
+        self.provisioner = Member(
+            "pg-provisioner", "provisioner", self.network.add_place(), self.configure_provisioner("stock")
+        )
         self.gateway = self.create_gateway(self.network.add_place())
         self.points = [*self.agents, self.proxy, self.provisioner, self.gateway]
         self.members = self.nodes + self.points
@@ -117,18 +127,32 @@ class Deployment:
         """Starts nginx and the echo server, and returns the agent that protects them."""
         with place.entered():
             application = test_connections.Application()
-            site = shipped("dist/nginx/lapse.conf", {
-                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}",
-                "127.0.0.1:8080": f"127.0.0.1:{self.web_port}",
-                "127.0.0.1:8081": f"127.0.0.1:{application.port}",
-                "/etc/nginx/users": str(self.web_users),
-                "location / {": "location / { proxy_read_timeout 1h;",
-            })
+            site = shipped(
+                "dist/nginx/lapse.conf",
+                {
+                    "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}",
+                    "127.0.0.1:8080": f"127.0.0.1:{self.web_port}",
+                    "127.0.0.1:8081": f"127.0.0.1:{application.port}",
+                    "/etc/nginx/users": str(self.web_users),
+                    "location / {": "location / { proxy_read_timeout 1h;",
+                },
+            )
             nginx = f"{name}-nginx"
-            Process(nginx, self.dir, "nginx", "-p", self.dir, "-e", self.dir / f"{nginx}.log", "-c", write_nginx(self.dir, site, nginx)).start()
+            Process(
+                nginx,
+                self.dir,
+                "nginx",
+                "-p",
+                self.dir,
+                "-e",
+                self.dir / f"{nginx}.log",
+                "-c",
+                write_nginx(self.dir, site, nginx),
+            ).start()
         certificate, key, ca = self.cluster.pki.files("proxy1")
         config = self.dir / f"{name}.conf"
-        config.write_text(f"""
+        config.write_text(
+            f"""
 [cluster]
 endpoints = {",".join(node.endpoint for node in self.cluster.nodes)}
 certificate = {certificate}
@@ -148,22 +172,30 @@ ports = {self.web_port}
 subject = user:${{header:X-Forwarded-User}}
 resource = {name}/${{path}}
 action = read
-""")
+"""
+        )
         return Member(name, "agent", place, Process(name, self.dir, LAPSE, "agent", "--config", config))
 
     def configure_provisioner(self, database):
         """Writes the provisioner's file for one database, "stock" or "archive". The file takes effect at the next start."""
-        return Provisioner(self.cluster, "pg-provisioner", f"""
+        return Provisioner(
+            self.cluster,
+            "pg-provisioner",
+            f"""
 [database {database}]
 kind = postgresql
 resource = db/prod/{database}
 server = {self.server.conninfo("lapse_provisioner", "stock")}
 role.read = {database}_read
-""", self.lease_ms)
+""",
+            self.lease_ms,
+        )
 
     def create_gateway(self, place):
         self.tool_server = peers.Server(self.dir)
         settings = f"[access]\nrequests = no\n[point]\nstate-directory = {self.dir / 'mcp-tools-state'}\n"
-        self.mcp = Gateway(self.cluster, "tools", self.tool_server.command("old"), more=settings, lease_ms=self.lease_ms)
+        self.mcp = Gateway(
+            self.cluster, "tools", self.tool_server.command("old"), more=settings, lease_ms=self.lease_ms
+        )
         program = Process("mcp-tools", self.dir, LAPSE, "mcp", "--config", self.mcp.file, *self.mcp.command)
         return Member("mcp-tools", "gateway", place, program, signal.SIGINT)

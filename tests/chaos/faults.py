@@ -18,6 +18,7 @@ def suspended(pids):
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
+
     send(signal.SIGSTOP)
     yield
     send(signal.SIGCONT)
@@ -26,7 +27,9 @@ def suspended(pids):
 class Faults:
     def __init__(self, deployment, timeline, oracles):
         self.deployment, self.timeline, self.oracles = deployment, timeline, oracles
-        self.cuts = collections.Counter()  # Maps (source, destination) to the number of active partitions that drop packets in that direction.
+        self.cuts = (
+            collections.Counter()
+        )  # Maps (source, destination) to the number of active partitions that drop packets in that direction.
         self.cuts_lock = threading.Lock()
 
     @contextlib.contextmanager
@@ -104,7 +107,9 @@ class Faults:
     @contextlib.contextmanager
     def freeze_container(self, point):
         """Freezes the point together with its helper processes, as `docker pause` does. The resource continues to run."""
-        with self.controlling("freeze container", [point]), suspended([point.process.pid]), suspended(point.helper_pids()):
+        with self.controlling("freeze container", [point]), suspended([point.process.pid]), suspended(
+            point.helper_pids()
+        ):
             yield
 
     @contextlib.contextmanager
@@ -112,7 +117,9 @@ class Faults:
         """Freezes the PostgreSQL backends of the point's current sessions, so that they cannot be terminated."""
         database = {"proxy": "postgres", "provisioner": "stock"}[point.kind]
         with self.timeline.span("fault", "freeze backends", [point]) as entry:
-            pids = self.deployment.sql("SELECT pid FROM pg_stat_activity WHERE datname = %s AND wait_event = 'PgSleep'", database)
+            pids = self.deployment.sql(
+                "SELECT pid FROM pg_stat_activity WHERE datname = %s AND wait_event = 'PgSleep'", database
+            )
             entry.detail = f"pids {pids}"
             with suspended(pids):
                 yield
@@ -152,7 +159,7 @@ class Faults:
             (3, self.kill(point)),
             (3, self.stop(point)),
             (3, self.freeze(point)),
-            (3, self.partition([point], nodes[:random.randint(2, 3)], direction)),
+            (3, self.partition([point], nodes[: random.randint(2, 3)], direction)),
             (2, self.restart_twice(point, random.uniform(0, 1))),
             (2, self.freeze_container(point)),
             (3, self.freeze_backends(random.choice([deployment.proxy, deployment.provisioner]))),

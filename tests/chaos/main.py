@@ -21,9 +21,17 @@ EXTRA_ROUNDS_MAX = 8  # The maximum number of additional rounds, with one fault 
 
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=int, default=os.environ.get("LAPSE_CHAOS_SECONDS", DEFAULT_SECONDS),
-                        help=f"start no round after this time (default: LAPSE_CHAOS_SECONDS, or {DEFAULT_SECONDS})")
-    parser.add_argument("--seed", type=int, help=f"default: {DEFAULT_SEED}, or a new seed if the run is longer than {DEFAULT_SECONDS} seconds")
+    parser.add_argument(
+        "--seconds",
+        type=int,
+        default=os.environ.get("LAPSE_CHAOS_SECONDS", DEFAULT_SECONDS),
+        help=f"start no round after this time (default: LAPSE_CHAOS_SECONDS, or {DEFAULT_SECONDS})",
+    )
+    parser.add_argument(
+        "--seed",
+        type=int,
+        help=f"default: {DEFAULT_SEED}, or a new seed if the run is longer than {DEFAULT_SECONDS} seconds",
+    )
     parser.add_argument("--keep", metavar="DIRECTORY", help="copy the whole timeline and all logs to this directory")
     options = parser.parse_args()
     if options.seed is None:
@@ -33,15 +41,24 @@ def parse_options():
 
 def play_round(run, seed, faults_at_once):
     """Runs one round. Each thread has its own random generator, so thread scheduling does not change the random choices."""
+
     def visit_repeatedly(generator, point):
         while run.is_storm:
             visit_randomly(run, generator, point)
 
     run.begin_round()
     run.is_storm = True
-    visitors = [run.spawn(visit_repeatedly, random.Random(f"{seed}/{point}/{i}"), point)
-                for point in run.deployment.points for i in range(VISITORS_PER_POINT)]
-    run.join([run.spawn(run.faults.inject_randomly, random.Random(f"{seed}/faults/{i}"), STORM_S) for i in range(faults_at_once)])
+    visitors = [
+        run.spawn(visit_repeatedly, random.Random(f"{seed}/{point}/{i}"), point)
+        for point in run.deployment.points
+        for i in range(VISITORS_PER_POINT)
+    ]
+    run.join(
+        [
+            run.spawn(run.faults.inject_randomly, random.Random(f"{seed}/faults/{i}"), STORM_S)
+            for i in range(faults_at_once)
+        ]
+    )
     run.is_storm = False
     run.join(visitors)
     run.conclude_round()
@@ -80,7 +97,9 @@ def main(options):
     for violation in violations:
         print(f"FAILED at {violation.time:.3f} s: {violation}")
     if violations:
-        print(f"The seed was {options.seed}. To repeat the run: {sandbox.command('--seed', options.seed, '--seconds', options.seconds)}")
+        print(
+            f"The seed was {options.seed}. To repeat the run: {sandbox.command('--seed', options.seed, '--seconds', options.seconds)}"
+        )
     return 1 if violations else 0
 
 

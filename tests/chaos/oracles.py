@@ -25,7 +25,9 @@ class Oracles:
     def __init__(self, timeline):
         self.timeline = timeline
         self.violations = []
-        self.counts = collections.Counter()  # Counts each kind of situation that the run has exercised, for the coverage check.
+        self.counts = (
+            collections.Counter()
+        )  # Counts each kind of situation that the run has exercised, for the coverage check.
         self.counts_lock = threading.Lock()
         self.exposures = {}  # Maps the ID of each exposure to its record in the EXPOSURE_OPENED event.
 
@@ -56,7 +58,9 @@ class Oracles:
 
     def wait_closed(self, access):
         """Recovery: once a grant is over and the faults have been repaired, its sessions are closed and no new one is admitted."""
-        eventually(f"the access of {access} is terminated", lambda: not access.is_open() and not access.attempt(), pause_s=0.1)
+        eventually(
+            f"the access of {access} is terminated", lambda: not access.is_open() and not access.attempt(), pause_s=0.1
+        )
 
     # --- Checks of processes
 
@@ -83,11 +87,15 @@ class Oracles:
             if delivered := watched.pop(int(event["revision"]), None):
                 self.count("watched events")
                 if delivered != logged:
-                    self.report(WATCH, f"revision {event['revision']} is {delivered} in the watch and {logged} in the audit log")
+                    self.report(
+                        WATCH, f"revision {event['revision']} is {delivered} in the watch and {logged} in the audit log"
+                    )
 
     def check_durability(self, acknowledged, events):
         """G1: each acknowledged write, a pair of an event type and a grant id or lock target, is in the audit log."""
-        logged = {(event["type"], event.get("grant", {}).get("id") or event.get("lock", {}).get("target")) for event in events}
+        logged = {
+            (event["type"], event.get("grant", {}).get("id") or event.get("lock", {}).get("target")) for event in events
+        }
         for write in acknowledged:
             self.count("acknowledged writes")
             if write not in logged:
@@ -96,22 +104,35 @@ class Oracles:
     def check_precision(self, commands, events):
         """Checks that an exposure explains each unsuccessful command. Each of those exposures must name access that the command covers, or be
         widened (cover a whole scope instead of listed grants)."""
-        self.exposures.update((event["exposure"]["id"], event["exposure"]) for event in events if event["type"] == "EVENT_EXPOSURE_OPENED")
-        summaries = {int(event["barrier"]["id"]): event.get("exposures", []) for event in events if event["type"] == "EVENT_BARRIER_COMPLETED"}
+        self.exposures.update(
+            (event["exposure"]["id"], event["exposure"]) for event in events if event["type"] == "EVENT_EXPOSURE_OPENED"
+        )
+        summaries = {
+            int(event["barrier"]["id"]): event.get("exposures", [])
+            for event in events
+            if event["type"] == "EVENT_BARRIER_COMPLETED"
+        }
         for command in commands:
             exposures = [self.exposures[summary["id"]] for summary in summaries.get(command.barrier, [])]
             if not exposures:
-                self.report(PRECISION, f"{command} is {command.result}, but no exposure matched barrier {command.barrier}")
+                self.report(
+                    PRECISION, f"{command} is {command.result}, but no exposure matched barrier {command.barrier}"
+                )
             elif not any(names_covered_access(exposure, command) for exposure in exposures):
                 self.count("commands that only a widened exposure made unsuccessful")
             for exposure in exposures:
                 if not exposure.get("widened") and not names_covered_access(exposure, command):
-                    self.report(PRECISION, f"{command} is {command.result} because of an unrelated exposure: {exposure}")
+                    self.report(
+                        PRECISION, f"{command} is {command.result} because of an unrelated exposure: {exposure}"
+                    )
 
     def check_digests(self, statuses):
         """G2: nodes at the same position in the log have the same digest."""
         if len({status.digest for status in statuses}) != 1:
-            self.report(ONE_HISTORY, f"the digests at revision {statuses[0].revision} differ: {[status.digest for status in statuses]}")
+            self.report(
+                ONE_HISTORY,
+                f"the digests at revision {statuses[0].revision} differ: {[status.digest for status in statuses]}",
+            )
 
     def check_audit(self, accesses, events):
         """The start and the end of each session are in the audit log, unless the process that admitted the session is gone."""
@@ -137,7 +158,9 @@ def names_covered_access(exposure, command):
     session = exposure.get("session", {})
     grants = {grant["grant_id"] for grant in exposure.get("grants", [])}
     for access in command.accesses:
-        if access.point.name == exposure.get("point") and (access.grant in grants or session.get("subject") == f"user:{access.user}"):
+        if access.point.name == exposure.get("point") and (
+            access.grant in grants or session.get("subject") == f"user:{access.user}"
+        ):
             # The provisioner assigns a role, which counts as a session, whether or not the user logs in.
             if not session.get("id") or access.was_attempted or access.point.kind == "provisioner":
                 return True
@@ -156,7 +179,10 @@ def find_audit_gaps(accesses, events):
             session_ids[event["type"], event["session"].get("grant_id")].add(event["session"]["id"])
     gaps = []
     for access in filter(must_be_audited, accesses):
-        started, ended = session_ids["EVENT_SESSION_STARTED", access.grant], session_ids["EVENT_SESSION_ENDED", access.grant]
+        started, ended = (
+            session_ids["EVENT_SESSION_STARTED", access.grant],
+            session_ids["EVENT_SESSION_ENDED", access.grant],
+        )
         # If the enforcement point was restarted between attempts, its earlier process may have started a session without reporting the end.
         has_ended = started <= ended if access.first_process is access.admitted_by else started & ended
         if not started or not has_ended:

@@ -46,11 +46,13 @@ class Run:
 
     def spawn(self, function, *args):
         """Starts a thread. An exception in it means that the system did not recover, because every fault is repaired and every wait has a timeout."""
+
         def guarded():
             try:
                 function(*args)
             except Exception:
                 self.oracles.report(RECOVERY, traceback.format_exc().strip())
+
         thread = threading.Thread(target=guarded, daemon=True)
         thread.start()
         return thread
@@ -62,7 +64,10 @@ class Run:
             running = [thread for thread in threads if thread.is_alive()]
             if running and time.monotonic() > give_up:
                 faulthandler.dump_traceback()
-                self.oracles.report(RECOVERY, f"{len(running)} threads are still blocked after {JOIN_TIMEOUT_S} s; see their stacks above")
+                self.oracles.report(
+                    RECOVERY,
+                    f"{len(running)} threads are still blocked after {JOIN_TIMEOUT_S} s; see their stacks above",
+                )
             for member in self.deployment.members:
                 if member.lock.acquire(blocking=False):
                     self.oracles.check_running(member)
@@ -84,22 +89,28 @@ class Run:
 
     def wait_recovered(self, point):
         """Waits until the point admits a session, a revocation succeeds, and the audit log records the session."""
+
         def attempt():
             visit = Visit(self)
             access = visit.connect(visit.grant(point))
             command = visit.revoke(access)
             visit.finish()
             return command.result == "OK" and self.wait_audited([access])
+
         eventually(f"{point} admits a session, terminates it and reports it", attempt)
 
     def wait_resolved(self):
         """Waits until no exposure is open. The test attests none, so the points must provide the evidence."""
+
         def list_exposures():
             return self.deployment.cluster.call("auditor", "Enforcement", "ListExposures").exposures
+
         try:
             eventually("all exposures are resolved", lambda: not list_exposures(), pause_s=0.2)
         except AssertionError:
-            self.oracles.report(RECOVERY, f"exposures are still open although all faults have been repaired: {list_exposures()}")
+            self.oracles.report(
+                RECOVERY, f"exposures are still open although all faults have been repaired: {list_exposures()}"
+            )
 
     def wait_audited(self, accesses):
         """Returns whether the audit log contains these sessions within AUDIT_WAIT_S."""
@@ -112,10 +123,18 @@ class Run:
 
     def export_events(self):
         """Returns the events in the audit log that earlier rounds have not checked."""
+
         def attempt():
-            done = self.deployment.cluster.lapse("auditor", "audit", "export", "--from-revision", self.audited_revision + 1, code=None)
+            done = self.deployment.cluster.lapse(
+                "auditor", "audit", "export", "--from-revision", self.audited_revision + 1, code=None
+            )
             return done.returncode == 0 and done.stdout.splitlines()
-        return [line["record"]["readable"] for line in map(json.loads, eventually("the audit log is exported", attempt)) if "record" in line]
+
+        return [
+            line["record"]["readable"]
+            for line in map(json.loads, eventually("the audit log is exported", attempt))
+            if "record" in line
+        ]
 
     def read_statuses(self):
         """Returns the status of each node if all have applied the same entries, and otherwise None."""
@@ -123,15 +142,23 @@ class Run:
         statuses = [cluster.try_status(node) for node in cluster.nodes]
         for node in cluster.nodes:
             cluster.renew("operator", node)
-        return statuses if None not in statuses and len({(status.revision, status.applied_index) for status in statuses}) == 1 else None
+        return (
+            statuses
+            if None not in statuses and len({(status.revision, status.applied_index) for status in statuses}) == 1
+            else None
+        )
 
     def check_history(self):
-        self.wait_audited(self.accesses)  # If an enforcement point retries a termination, the audit record may arrive after the session has closed.
+        self.wait_audited(
+            self.accesses
+        )  # If an enforcement point retries a termination, the audit record may arrive after the session has closed.
         statuses = eventually("all nodes reach the same revision", self.read_statuses)
         revision = statuses[0].revision
         eventually(f"the watch reaches revision {revision}", lambda: self.watcher.revision >= revision)
-        events = eventually(f"the audit log reaches revision {revision}",
-                            lambda: (found := self.export_events()) and int(found[-1]["revision"]) >= revision and found)
+        events = eventually(
+            f"the audit log reaches revision {revision}",
+            lambda: (found := self.export_events()) and int(found[-1]["revision"]) >= revision and found,
+        )
         self.oracles.check_digests(statuses)
         self.oracles.check_durability(self.acknowledged, events)
         self.oracles.check_watched_events(self.watcher.events, events)
@@ -146,9 +173,13 @@ class Run:
             if exposure := event.get("exposure"):
                 what = f"{exposure['kind']} {exposure.get('resolution', 'opened')}"
                 self.oracles.count(f"exposures: {what}")
-                self.timeline.add("observed", what, [point for point in self.deployment.points if point.name == exposure.get("point")],
-                                  f"{exposure['id']}: {exposure.get('resolution_reason', exposure.get('reason'))}",
-                                  self.timeline.from_unix(int(event["time_ms"]) / 1000))
+                self.timeline.add(
+                    "observed",
+                    what,
+                    [point for point in self.deployment.points if point.name == exposure.get("point")],
+                    f"{exposure['id']}: {exposure.get('resolution_reason', exposure.get('reason'))}",
+                    self.timeline.from_unix(int(event["time_ms"]) / 1000),
+                )
 
     # --- Results
 

@@ -14,7 +14,10 @@ import sys
 import tempfile
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / directory) for directory in ("e2e", "e2e/databases", "e2e/mcp", "e2e/records", "e2e/scim", "e2e/servers", "fault")]
+sys.path += [
+    str(TESTS / directory)
+    for directory in ("e2e", "e2e/databases", "e2e/mcp", "e2e/records", "e2e/scim", "e2e/servers", "fault")
+]
 
 import network  # noqa: E402
 import peers  # noqa: E402, F401  (The import installs the MCP server from npm, which is impossible in the private network.)
@@ -35,7 +38,10 @@ def run(main):
         code = main()
         sys.stdout.flush()
         os._exit(code)  # After a failure, threads may still be blocked in a request.
-    if os.getuid() != 0 or subprocess.run([*UNSHARE, "ip", "link", "add", "br0", "type", "bridge"], capture_output=True).returncode != 0:
+    if (
+        os.getuid() != 0
+        or subprocess.run([*UNSHARE, "ip", "link", "add", "br0", "type", "bridge"], capture_output=True).returncode != 0
+    ):
         print("skipped: this test requires root and permission to create namespaces")
         sys.exit(network.SKIPPED)
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):

@@ -41,9 +41,11 @@ class Planted(unittest.TestCase):
 
     def plant(self, attempt):
         """Repeats `attempt` until there is a violation. On an overloaded machine a lease can expire, which closes the planted session."""
+
         def attempt_once():
             attempt()
             return run.oracles.violations
+
         eventually("the planted violation is reported", attempt_once)
 
 
@@ -53,7 +55,9 @@ class AtTheResource(Planted):
         access = visit.connect(visit.grant(point)) if is_connected else visit.grant(point)
         with answering(visit, 0):
             visit.revoke(access)
-        run.oracles.violations[:] = [violation for violation in run.oracles.violations if is_connected == ("still open" in violation.detail)]
+        run.oracles.violations[:] = [
+            violation for violation in run.oracles.violations if is_connected == ("still open" in violation.detail)
+        ]
 
     def test_G5_a_session_that_is_open_after_a_success(self):
         for point in deployment.points[1:]:
@@ -126,13 +130,25 @@ class InTheHistory(Planted):
         elsewhere, other = self.visit.grant(deployment.agents[1]), other_visit.grant(point)
         with run.faults.kill(point):
             command = other_visit.revoke(other)
-        events = eventually("the audit log has the outcome", lambda: [event for event in run.export_events() if "exposures" in event
-                                                                      and int(event["barrier"]["id"]) == command.barrier] and run.export_events())
+        events = eventually(
+            "the audit log has the outcome",
+            lambda: [
+                event
+                for event in run.export_events()
+                if "exposures" in event and int(event["barrier"]["id"]) == command.barrier
+            ]
+            and run.export_events(),
+        )
         run.oracles.check_precision([command], events)
         self.assertEqual(run.oracles.violations, [])
         run.oracles.check_precision([dataclasses.replace(command, accesses=[elsewhere])], events)
         self.assert_reported(oracles.PRECISION, "unrelated exposure")
-        with_session = [{**event, "exposure": {**event["exposure"], "session": {"id": "never opened"}}} if "exposure" in event else event for event in events]
+        with_session = [
+            {**event, "exposure": {**event["exposure"], "session": {"id": "never opened"}}}
+            if "exposure" in event
+            else event
+            for event in events
+        ]
         run.oracles.check_precision([command], with_session)
         self.assert_reported(oracles.PRECISION, "never opened")
 
@@ -146,7 +162,9 @@ class InTheHistory(Planted):
 
     def test_G7_a_watched_event_that_is_not_in_the_audit_log(self):
         self.visit.grant(deployment.agents[0])
-        self.check_history(lambda events: [{**event, "type": event["type"].replace("APPROVED", "DENIED")} for event in events])
+        self.check_history(
+            lambda events: [{**event, "type": event["type"].replace("APPROVED", "DENIED")} for event in events]
+        )
         self.assert_reported(oracles.WATCH, "in the audit log")
 
     def test_G7_a_gap_in_the_watch(self):
@@ -160,7 +178,10 @@ class InTheHistory(Planted):
     def test_a_session_whose_start_or_end_is_not_in_the_audit_log(self):
         run.wait_recovered(deployment.proxy)
         access, events = run.accesses[-1], run.export_events()
-        for event_type, words in (("EVENT_SESSION_STARTED", "lacks the start"), ("EVENT_SESSION_ENDED", "lacks the end")):
+        for event_type, words in (
+            ("EVENT_SESSION_STARTED", "lacks the start"),
+            ("EVENT_SESSION_ENDED", "lacks the end"),
+        ):
             run.oracles.check_audit([access], [event for event in events if event["type"] != event_type])
             self.assert_reported(oracles.AUDIT, words)
 

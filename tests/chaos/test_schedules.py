@@ -76,7 +76,10 @@ def revoke_beside_stuck_session(run, visit):
     idle, stuck = visit.grant(proxy), other_visit.connect(other_visit.grant(proxy))
     with run.faults.freeze_backends(proxy):
         other_revocation = run.spawn(other_visit.revoke, stuck)
-        eventually("the first revocation is committed", lambda: ("EVENT_REVOKED", stuck.grant) in list(run.watcher.events.values()))
+        eventually(
+            "the first revocation is committed",
+            lambda: ("EVENT_REVOKED", stuck.grant) in list(run.watcher.events.values()),
+        )
         visit.revoke(idle)
         other_revocation.join()
     other_visit.finish()
@@ -90,8 +93,16 @@ def revoke_during_partition(run, visit):
         visit.revoke(access)
 
 
-SCHEDULES = [offboard_after_failed_revocation, freeze_container_during_call, lock_after_failed_revocation, revoke_after_lease_expired,
-             change_scope_with_open_session, lock_while_unrelated_agent_is_down, revoke_beside_stuck_session, revoke_during_partition]
+SCHEDULES = [
+    offboard_after_failed_revocation,
+    freeze_container_during_call,
+    lock_after_failed_revocation,
+    revoke_after_lease_expired,
+    change_scope_with_open_session,
+    lock_while_unrelated_agent_is_down,
+    revoke_beside_stuck_session,
+    revoke_during_partition,
+]
 
 
 def play_schedule(run, schedule):

@@ -48,4 +48,6 @@ class Timeline:
         entry.end = self.now()
 
     def format(self, since):
-        return "\n".join(map(str, sorted((entry for entry in self.entries if entry.end >= since), key=lambda entry: entry.start)))
+        return "\n".join(
+            map(str, sorted((entry for entry in self.entries if entry.end >= since), key=lambda entry: entry.start))
+        )

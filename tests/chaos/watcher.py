@@ -16,7 +16,9 @@ class Watcher:
         self.cluster, self.oracles = cluster, oracles
         self.epoch = self.revision = 0  # The cursor: every event up to this revision has been received.
         self.is_resyncing = False
-        self.events = {}  # Maps a revision to (event type, grant ID). An entry is removed once it has been compared with the audit log.
+        self.events = (
+            {}
+        )  # Maps a revision to (event type, grant ID). An entry is removed once it has been compared with the audit log.
 
     def run(self):
         for node in itertools.cycle(self.cluster.nodes):
@@ -33,7 +35,10 @@ class Watcher:
         if kind == "event":
             event = response.event
             self.oracles.check_watch("an event", event.revision, self.revision + 1)
-            self.events[event.revision] = (event.DESCRIPTOR.fields_by_name["type"].enum_type.values_by_number[event.type].name, event.grant.id)
+            self.events[event.revision] = (
+                event.DESCRIPTOR.fields_by_name["type"].enum_type.values_by_number[event.type].name,
+                event.grant.id,
+            )
             self.revision = event.revision
         elif kind == "progress" and not self.is_resyncing:
             self.oracles.check_watch("a progress mark", response.progress.revision, self.revision)

@@ -49,8 +49,22 @@ class Visit:
     def grant(self, point, seconds=LONG_GRANT_S):
         access = ACCESS_BY_KIND[point.kind](self.run.deployment, point, self.user)
         with self.timeline.span("command", "grant", [point], f"{self.user} for {seconds} s") as entry:
-            access.grant = self.lapse("dev1", "request", "--subject", self.subject, "--resource", access.resource, "--action", access.action,
-                                      "--duration", f"{seconds}s", "--reason", "chaos test", "--output", "id").stdout.strip()
+            access.grant = self.lapse(
+                "dev1",
+                "request",
+                "--subject",
+                self.subject,
+                "--resource",
+                access.resource,
+                "--action",
+                access.action,
+                "--duration",
+                f"{seconds}s",
+                "--reason",
+                "chaos test",
+                "--output",
+                "id",
+            ).stdout.strip()
             self.lapse("oncall", "approve", access.grant)
             entry.detail += f": {access.grant}"
             self.run.acknowledged += [("EVENT_REQUESTED", access.grant), ("EVENT_APPROVED", access.grant)]
@@ -59,7 +73,10 @@ class Visit:
                 access.expired_by = self.timeline.now() + seconds * (1 + CLOCK_DRIFT)
             if access.needs_token:
                 # A short grant may already have expired, in which case no token is issued.
-                access.token = self.lapse("dev1", "token", access.grant, code=None if access.expired_by else 0).stdout.strip() or "none"
+                access.token = (
+                    self.lapse("dev1", "token", access.grant, code=None if access.expired_by else 0).stdout.strip()
+                    or "none"
+                )
         self.accesses.append(access)
         self.run.accesses.append(access)
         return access
@@ -146,7 +163,9 @@ def visit_randomly(run, random, first_point):
     other_points = [point for point in run.deployment.points if point is not first_point]
     points = [first_point] + random.sample(other_points, random.choice([0, 0, 0, 1]))
     ending = random.choice(["revoke", "revoke", "revoke", "bulk revoke", "lock", "offboard", "expiry"])
-    is_idle = random.random() < 0.2  # A user who never connects tests that commands do not fail because of unrelated exposures.
+    is_idle = (
+        random.random() < 0.2
+    )  # A user who never connects tests that commands do not fail because of unrelated exposures.
     hold_s = random.uniform(0, 3)
     second_commands = random.choice([[visit.lock], [visit.offboard], [visit.lock, visit.offboard]])
     if ending == "offboard":  # An offboarded user cannot be locked.
@@ -166,7 +185,12 @@ def visit_randomly(run, random, first_point):
         has_failed = any(access.is_open() for access in visit.accesses)
     else:
         time.sleep(hold_s)
-        commands = {"revoke": lambda: visit.revoke(visit.accesses[0]), "bulk revoke": visit.bulk_revoke, "lock": visit.lock, "offboard": visit.offboard}
+        commands = {
+            "revoke": lambda: visit.revoke(visit.accesses[0]),
+            "bulk revoke": visit.bulk_revoke,
+            "lock": visit.lock,
+            "offboard": visit.offboard,
+        }
         has_failed = commands[ending]().result != "OK"
 
     if has_failed:

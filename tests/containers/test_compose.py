@@ -17,9 +17,18 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 from harness import ROOT, eventually, run
 
 PAGE = (ROOT / "docs/getting-started/containers.md").read_text()
-BLOCKS = [textwrap.dedent(block).strip() for block in re.findall(r"(?s)```bash\n(.*?)```", PAGE.partition("## Sidecars")[0])]
-SERVICE_KEYS = {"node1": ["node1"], "node2": ["node2"], "node3": ["node3"], "proxy": ["proxy"], "console": ["console"], "postgres": [],
-                "client": ["auditor", "dev1", "oncall", "operator"]}
+BLOCKS = [
+    textwrap.dedent(block).strip() for block in re.findall(r"(?s)```bash\n(.*?)```", PAGE.partition("## Sidecars")[0])
+]
+SERVICE_KEYS = {
+    "node1": ["node1"],
+    "node2": ["node2"],
+    "node3": ["node3"],
+    "proxy": ["proxy"],
+    "console": ["console"],
+    "postgres": [],
+    "client": ["auditor", "dev1", "oncall", "operator"],
+}
 FIND_KEYS = ("grep", "--recursive", "--files-with-matches", "--no-messages", "-e", "-BEGIN .*PRIVATE KEY-")
 
 
@@ -43,7 +52,9 @@ def inspect(service):
 
 
 def volume(name):
-    return pathlib.Path(run("podman", "volume", "inspect", "--format", "{{.Mountpoint}}", f"lapse_{name}").stdout.strip())
+    return pathlib.Path(
+        run("podman", "volume", "inspect", "--format", "{{.Mountpoint}}", f"lapse_{name}").stdout.strip()
+    )
 
 
 def sql(query):
@@ -62,12 +73,18 @@ class ClientShell(subprocess.Popen):
     """A shell in the service `client`, which keeps its variables and background jobs between commands."""
 
     def __init__(self):
-        super().__init__(["podman", "exec", "--interactive", container("client"), "bash"], text=True, bufsize=1, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        super().__init__(
+            ["podman", "exec", "--interactive", container("client"), "bash"],
+            text=True,
+            bufsize=1,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        )
         self.stdin.write("exec 2>&1\n")
 
     def run(self, commands):
         """Returns the exit code of the last command, and the output."""
-        self.stdin.write(f"{{ {commands}\n}} </dev/null\necho \"exit code $?\"\n")
+        self.stdin.write(f'{{ {commands}\n}} </dev/null\necho "exit code $?"\n')
         output = ""
         for line in self.stdout:
             if match := re.search(r"exit code (\d+)$", line):
@@ -95,7 +112,20 @@ class Compose(unittest.TestCase):
         assert "All services are ready." in output, output[-2000:] + on_host("compose logs --tail 10")
 
     def request(self, action="read"):
-        grant = lapse("dev1", "request", "--resource", "db/prod/orders", "--action", action, "--duration", "15m", "--reason", "test", "--output", "id").stdout.strip()
+        grant = lapse(
+            "dev1",
+            "request",
+            "--resource",
+            "db/prod/orders",
+            "--action",
+            action,
+            "--duration",
+            "15m",
+            "--reason",
+            "test",
+            "--output",
+            "id",
+        ).stdout.strip()
         lapse("oncall", "approve", grant)
         return grant
 
@@ -133,7 +163,16 @@ class Compose(unittest.TestCase):
         token = re.search(r"(?m)^lps_\S+", output)[0]
 
         def psql(password):
-            return run("bash", "-c", documented("port=6432"), input="SELECT current_user", cwd=work, env=os.environ | {"PGPASSWORD": password}, check=False)
+            return run(
+                "bash",
+                "-c",
+                documented("port=6432"),
+                input="SELECT current_user",
+                cwd=work,
+                env=os.environ | {"PGPASSWORD": password},
+                check=False,
+            )
+
         eventually("the token is accepted", lambda: "orders_read" in psql(token).stdout)
         self.assertIn("FATAL", psql("guess").stderr)
         self.assertEqual(shell.run(documented("lapse revoke"))[0], 0)
@@ -141,11 +180,24 @@ class Compose(unittest.TestCase):
 
     def test_the_console_requires_its_link(self):
         def post(path, body, token=""):
-            return run("curl", "--silent", "--noproxy", "*", "--json", json.dumps(body), "-H", f"Lapse-Token: {token}", "--write-out", "\n%{http_code}",
-                       f"http://127.0.0.1:7405{path}", check=False).stdout.rpartition("\n")[::2]
+            return run(
+                "curl",
+                "--silent",
+                "--noproxy",
+                "*",
+                "--json",
+                json.dumps(body),
+                "-H",
+                f"Lapse-Token: {token}",
+                "--write-out",
+                "\n%{http_code}",
+                f"http://127.0.0.1:7405{path}",
+                check=False,
+            ).stdout.rpartition("\n")[::2]
 
         def last_code():
             return re.findall(r"http://127\.0\.0\.1:7405/#login=(\w+)", on_host(documented("logs console")))[-1]
+
         code = last_code()
         self.assertEqual(post("/lapse.v1.Cluster/Status", {})[1], "401")
         token = json.loads(post("/console/session", {"login": code})[0])["token"]
@@ -156,8 +208,10 @@ class Compose(unittest.TestCase):
 
     def test_ports_are_published_only_on_loopback(self):
         listeners = {line.split()[3] for line in run("ss", "-Hltn").stdout.splitlines()}
-        self.assertEqual({address for address in listeners if not address.endswith(":53")}, {"127.0.0.1:6432", "127.0.0.1:7405"})
-        network, = inspect("postgres")["NetworkSettings"]["Networks"].values()
+        self.assertEqual(
+            {address for address in listeners if not address.endswith(":53")}, {"127.0.0.1:6432", "127.0.0.1:7405"}
+        )
+        (network,) = inspect("postgres")["NetworkSettings"]["Networks"].values()
         for port in 6432, 7405:
             socket.create_connection(("127.0.0.1", port)).close()
             self.assertRaises(ConnectionRefusedError, socket.create_connection, (network["Gateway"], port))
@@ -178,25 +232,38 @@ class Compose(unittest.TestCase):
         for service, expected in SERVICE_KEYS.items():
             with self.subTest(service):
                 state = inspect(service)
-                mounts = [f"/proc/{state['State']['Pid']}/root{path}" for path in ["/tmp", *(mount["Destination"] for mount in state["Mounts"])]]
+                mounts = [
+                    f"/proc/{state['State']['Pid']}/root{path}"
+                    for path in ["/tmp", *(mount["Destination"] for mount in state["Mounts"])]
+                ]
                 files = [pathlib.Path(file) for file in run(*FIND_KEYS, *mounts, check=False).stdout.split()]
-                self.assertEqual(sorted(names.get(file.read_text(), str(file)) for file in files if file.name != "audit.key"), expected)
+                self.assertEqual(
+                    sorted(names.get(file.read_text(), str(file)) for file in files if file.name != "audit.key"),
+                    expected,
+                )
 
     def test_the_database_meets_the_requirements_of_the_proxy(self):
         run("podman", "exec", container("proxy"), "lapse", "proxy", "--check", "--config", "/etc/lapse/proxy.conf")
-        as_proxy = run("podman", "exec", "--user", 65532, container("postgres"), "psql", "-U", "postgres", "-c", "", check=False)
+        as_proxy = run(
+            "podman", "exec", "--user", 65532, container("postgres"), "psql", "-U", "postgres", "-c", "", check=False
+        )
         self.assertIn("Peer authentication failed", as_proxy.stderr)
 
     def test_the_state_survives_down_and_up(self):
         revoked, active = self.request("read"), self.request("write")
-        eventually("the row is written", lambda: self.query("write", "INSERT INTO orders VALUES (1, 'kept')").returncode == 0)
+        eventually(
+            "the row is written", lambda: self.query("write", "INSERT INTO orders VALUES (1, 'kept')").returncode == 0
+        )
         self.revoke(revoked)
         ca = (volume("ca") / "pki/ca.pem").read_text()
         on_host(documented("compose down"))
         self.assertEqual(run("podman", "ps", "--all", "--quiet", "--filter", "name=lapse_").stdout, "")
         self.start()
         self.assertEqual((volume("ca") / "pki/ca.pem").read_text(), ca)
-        eventually("the grant still works", lambda: self.query("write", "SELECT state FROM orders WHERE id = 1").stdout == "kept\n")
+        eventually(
+            "the grant still works",
+            lambda: self.query("write", "SELECT state FROM orders WHERE id = 1").stdout == "kept\n",
+        )
         self.assertNotEqual(self.query("read", "SELECT 1").returncode, 0)
         self.revoke(active)
 
@@ -223,7 +290,10 @@ class Images(unittest.TestCase):
         start = ("podman", "run", "--rm", "--read-only", "--network", "none")
         for image in "localhost/lapse-node", "localhost/lapse":
             with self.subTest(image):
-                self.assertEqual(run("podman", "image", "inspect", "--format", "{{.Config.User}}", image).stdout.strip(), "65532:65532")
+                self.assertEqual(
+                    run("podman", "image", "inspect", "--format", "{{.Config.User}}", image).stdout.strip(),
+                    "65532:65532",
+                )
                 self.assertEqual(run(*start, "--entrypoint", "/bin/sh", image, check=False).returncode, 127)
                 self.assertEqual(run(*start, image, "--version").stdout.count("\n"), 1)
                 self.assertEqual(run(*start, image, "--nonsense", check=False).returncode, 64)
@@ -242,18 +312,35 @@ class Quickstart(unittest.TestCase):
 
     def on_other_system(self, commands):
         environment = {name: value for name, value in os.environ.items() if name not in ("LAPSE_BUILD", "LAPSE_ENGINE")}
-        return run("unshare", "--mount", "bash", "-euc", f"mount --bind {self.work}/os-release /etc/os-release\n{commands}", cwd=ROOT, env=environment, check=False)
+        return run(
+            "unshare",
+            "--mount",
+            "bash",
+            "-euc",
+            f"mount --bind {self.work}/os-release /etc/os-release\n{commands}",
+            cwd=ROOT,
+            env=environment,
+            check=False,
+        )
 
     def test_it_shows_the_demonstration_in_a_container_and_replaces_an_earlier_one(self):
         self.addCleanup(run, "podman", "rm", "--force", "--ignore", "--volumes", "lapse-quickstart")
         run("podman", "create", "--name", "lapse-quickstart", "localhost/lapse-demo")
-        done = self.on_other_system(f"""{documented('scripts/quickstart')} | tee {self.work}/output
+        done = self.on_other_system(
+            f"""{documented('scripts/quickstart')} | tee {self.work}/output
             podman exec lapse-quickstart scripts/dev-cluster status run/quickstart
-            eval "$(tail -n 1 {self.work}/output)" """)
+            eval "$(tail -n 1 {self.work}/output)" """
+        )
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-        self.assertRegex(done.stdout, r"(?s)connections at the service: 1\n.*connections at the service: 0\n.*A grant expires.*The leader fails"
-                                      r".*Sessions at the server: 1\n.*Sessions at the server: 0\n.*node 3: running")
-        eventually("the container is removed", lambda: run("podman", "container", "exists", "lapse-quickstart", check=False).returncode == 1)
+        self.assertRegex(
+            done.stdout,
+            r"(?s)connections at the service: 1\n.*connections at the service: 0\n.*A grant expires.*The leader fails"
+            r".*Sessions at the server: 1\n.*Sessions at the server: 0\n.*node 3: running",
+        )
+        eventually(
+            "the container is removed",
+            lambda: run("podman", "container", "exists", "lapse-quickstart", check=False).returncode == 1,
+        )
 
     def test_it_reports_a_missing_or_stopped_engine(self):
         for program in "bash", "basename", "dirname", "grep":

@@ -31,7 +31,9 @@ class Tool(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        body = json.dumps({"jsonrpc": "2.0", "id": asked.get("id"), "result": {"content": [{"type": "text", "text": "the tickets"}]}}).encode()
+        body = json.dumps(
+            {"jsonrpc": "2.0", "id": asked.get("id"), "result": {"content": [{"type": "text", "text": "the tickets"}]}}
+        ).encode()
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))
@@ -61,12 +63,16 @@ class Sidecars(unittest.TestCase):
         etc.mkdir()
         for source, target in zip(self.cluster.pki.files("point"), (f"{name}.pem", f"{name}.key", "ca.pem")):
             os.chown(shutil.copy(source, etc / target), owner, owner)
-        settings = re.sub("(?m)^endpoints = .*", f"endpoints = {self.cluster.nodes[0].endpoint}", run(LAPSE, name, "--example").stdout)
+        settings = re.sub(
+            "(?m)^endpoints = .*", f"endpoints = {self.cluster.nodes[0].endpoint}", run(LAPSE, name, "--example").stdout
+        )
         for there, here in changes.items():
             self.assertIn(there, settings)
             settings = settings.replace(there, here)
         (etc / f"{name}.conf").write_text(settings)
-        script = f"{self.options}\n{next(line for line in self.commands if f'--name {name} ' in line)}".replace(*options)
+        script = f"{self.options}\n{next(line for line in self.commands if f'--name {name} ' in line)}".replace(
+            *options
+        )
         for there, here in {"/etc/lapse": etc, **dict(places)}.items():
             script = script.replace(f"--volume {there}:", f"--volume {here}:")
         self.addCleanup(run, "podman", "rm", "--force", "--time", 0, "--ignore", name)
@@ -76,6 +82,7 @@ class Sidecars(unittest.TestCase):
             log = run("podman", "logs", name)
             self.assertEqual(self.inspect(name, "Status"), "running", log.stdout + log.stderr)
             return "deciding" in log.stderr
+
         eventually(f"the {name} decides", decides)
 
     def inspect(self, name, what):
@@ -91,18 +98,45 @@ class Sidecars(unittest.TestCase):
         server = self.enterContext(postgres.Postgres())
         server.dir.chmod(0o755)
         server.sql("CREATE DATABASE orders")
-        server.sql("CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend TO lapse_proxy")
+        server.sql(
+            "CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend TO lapse_proxy"
+        )
         port = free_ports(1)[0]
-        changes = {"0.0.0.0:6432": f"127.0.0.1:{port}", "db1.example.com:6432": f"127.0.0.1:{port}", "5432": str(server.port), "role.write = orders_write": ""}
+        changes = {
+            "0.0.0.0:6432": f"127.0.0.1:{port}",
+            "db1.example.com:6432": f"127.0.0.1:{port}",
+            "5432": str(server.port),
+            "role.write = orders_write": "",
+        }
 
         def working():
-            return server.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'orders_read' AND wait_event = 'PgSleep'").strip() == "1"
+            return (
+                server.sql(
+                    "SELECT count(*) FROM pg_stat_activity WHERE usename = 'orders_read' AND wait_event = 'PgSleep'"
+                ).strip()
+                == "1"
+            )
 
         def work():
             """Starts a statement that keeps running after its client disconnects."""
             grant = self.cluster.request_active(actions=["read"])
-            psql = subprocess.Popen([LAPSE, "connect", "db/prod/orders", "--action", "read", "--", "-c", "SET client_connection_check_interval = 0",
-                                     "-c", "SELECT pg_sleep(600)"], env=self.cluster.environment("dev1"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            psql = subprocess.Popen(
+                [
+                    LAPSE,
+                    "connect",
+                    "db/prod/orders",
+                    "--action",
+                    "read",
+                    "--",
+                    "-c",
+                    "SET client_connection_check_interval = 0",
+                    "-c",
+                    "SELECT pg_sleep(600)",
+                ],
+                env=self.cluster.environment("dev1"),
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+            )
             self.addCleanup(psql.wait)
             self.addCleanup(psql.terminate)
             eventually("the statement runs", lambda: self.assertIsNone(psql.poll()) or working())
@@ -114,7 +148,7 @@ class Sidecars(unittest.TestCase):
 
         work()
         first = self.inspect("proxy", "Pid")
-        proxy, = pathlib.Path(f"/proc/{first}/task/{first}/children").read_text().split()
+        (proxy,) = pathlib.Path(f"/proc/{first}/task/{first}/children").read_text().split()
         os.kill(int(proxy), signal.SIGKILL)
         self.assertEqual(run("podman", "wait", "proxy").stdout.strip(), "137")
         self.assertFalse(working())
@@ -130,22 +164,45 @@ class Sidecars(unittest.TestCase):
         self.addCleanup(application.server_close)
         sockets.mkdir()
         (self.dir / "users").write_text("dev1:{PLAIN}pw\n")
-        site = shipped("dist/nginx/lapse.conf", {"/run/lapse-agent": str(sockets), "127.0.0.1:8080": f"127.0.0.1:{port}", "/etc/nginx/users": f"{self.dir}/users",
-                                                 "127.0.0.1:8081": f"127.0.0.1:{application.server_port}"})
+        site = shipped(
+            "dist/nginx/lapse.conf",
+            {
+                "/run/lapse-agent": str(sockets),
+                "127.0.0.1:8080": f"127.0.0.1:{port}",
+                "/etc/nginx/users": f"{self.dir}/users",
+                "127.0.0.1:8081": f"127.0.0.1:{application.server_port}",
+            },
+        )
         nginx = Process("nginx", self.dir, "/usr/sbin/nginx", "-e", "stderr", "-c", write_nginx(self.dir, site)).start()
         self.addCleanup(nginx.stop)
         as_root = ("--volume lapse-agent:", "--user 0 --volume lapse-root:")
-        for options, owner, closes in (("", ""), USER, True), (as_root, 0, True), ((" --cap-add NET_ADMIN", ""), USER, False):
+        for options, owner, closes in (
+            (("", ""), USER, True),
+            (as_root, 0, True),
+            ((" --cap-add NET_ADMIN", ""), USER, False),
+        ):
             with self.subTest(options):
                 os.chown(sockets, owner, owner)
-                self.sidecar("agent", {"#ports = 443": f"ports = {port}", ":7482": f":{metrics}"}, {"/run/lapse-agent": sockets}, options, owner)
+                self.sidecar(
+                    "agent",
+                    {"#ports = 443": f"ports = {port}", ":7482": f":{metrics}"},
+                    {"/run/lapse-agent": sockets},
+                    options,
+                    owner,
+                )
                 grant = self.cluster.request_active(resource="web/reports/*", actions=["read"])
                 eventually("dev1 is admitted", lambda: fetch(port, "/reports/q1", user("dev1"))[0] == 200)
                 with socket.create_connection(("127.0.0.1", port), timeout=WAIT_TIMEOUT_S) as held:
-                    held.sendall(f"GET /reports/q1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: {user('dev1')['Authorization']}\r\n\r\n".encode())
+                    held.sendall(
+                        f"GET /reports/q1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: {user('dev1')['Authorization']}\r\n\r\n".encode()
+                    )
                     self.assertIn(b" 200 ", held.recv(4096))
-                    self.cluster.lapse("operator", "revoke", grant.id, "--reason", "read", code=0 if closes else NOT_ENDED)
-                    at_nginx = run("ss", "-Htn", "state", "established", f"sport = :{port} and dport = :{held.getsockname()[1]}").stdout
+                    self.cluster.lapse(
+                        "operator", "revoke", grant.id, "--reason", "read", code=0 if closes else NOT_ENDED
+                    )
+                    at_nginx = run(
+                        "ss", "-Htn", "state", "established", f"sport = :{port} and dport = :{held.getsockname()[1]}"
+                    ).stdout
                     self.assertEqual(at_nginx == "", closes)
                 self.assertEqual(fetch(port, "/reports/q1", user("dev1"))[0], 403)
                 self.stop("agent")
@@ -156,10 +213,22 @@ class Sidecars(unittest.TestCase):
         self.addCleanup(server.server_close)
         self.sidecar("mcp", {":3001": f":{server.server_port}", "https://0.0.0.0:7490": f"http://127.0.0.1:{port}"})
         grant = self.cluster.request_active(resource="mcp/tickets/*", actions=["call"])
-        headers = {"Authorization": f"Bearer {self.cluster.said('dev1', 'token', grant.id).strip()}", "Accept": "application/json, text/event-stream",
-                   "Content-Type": "application/json", "MCP-Protocol-Version": "2026-07-28", "Mcp-Method": "tools/call", "Mcp-Name": "list"}
-        call = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call",
-                           "params": {"name": "list", "_meta": {"io.modelcontextprotocol/protocolVersion": "2026-07-28"}}})
+        headers = {
+            "Authorization": f"Bearer {self.cluster.said('dev1', 'token', grant.id).strip()}",
+            "Accept": "application/json, text/event-stream",
+            "Content-Type": "application/json",
+            "MCP-Protocol-Version": "2026-07-28",
+            "Mcp-Method": "tools/call",
+            "Mcp-Name": "list",
+        }
+        call = json.dumps(
+            {
+                "jsonrpc": "2.0",
+                "id": 1,
+                "method": "tools/call",
+                "params": {"name": "list", "_meta": {"io.modelcontextprotocol/protocolVersion": "2026-07-28"}},
+            }
+        )
         eventually("the tool answers", lambda: "the tickets" in fetch(port, "/mcp", headers, "POST", call)[2])
         self.cluster.lapse("operator", "revoke", grant.id, "--reason", "enough")
         self.assertEqual(fetch(port, "/mcp", headers, "POST", call)[0], 401)

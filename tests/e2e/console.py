@@ -30,7 +30,9 @@ class Console:
 
     def __enter__(self):
         with open(self.log_path, "wb") as log:
-            self.process = subprocess.Popen(self.command, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                self.command, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
         eventually("the console prints its link", lambda: self.process.poll() is not None or "#login=" in self.log())
         assert self.process.poll() is None, self.log()
         return self
@@ -63,8 +65,14 @@ class Console:
     def open(self, path, body=None, headers=None, method=None, timeout=WAIT_TIMEOUT_S):
         """Sends a request and returns the response without reading its body."""
         data = None if body is None else body if isinstance(body, bytes) else json.dumps(body).encode()
-        headers = {"Content-Type": "application/json", **({"Lapse-Token": self.token} if self.token else {}), **(headers or {})}
-        request = urllib.request.Request(f"http://{self.host}{path}", data, {k: v for k, v in headers.items() if v is not None}, method=method)
+        headers = {
+            "Content-Type": "application/json",
+            **({"Lapse-Token": self.token} if self.token else {}),
+            **(headers or {}),
+        }
+        request = urllib.request.Request(
+            f"http://{self.host}{path}", data, {k: v for k, v in headers.items() if v is not None}, method=method
+        )
         return urllib.request.urlopen(request, timeout=timeout)
 
     def ask(self, path, body=None, headers=None, method=None):
@@ -81,7 +89,9 @@ class Console:
 
     def info(self):
         """Returns the user's details once the cluster has supplied them. Retries, because the console's own timeout can expire on a busy machine."""
-        return eventually("the cluster answers", lambda: "time_ms" in (reported := self.ask("/console/info").json) and reported)
+        return eventually(
+            "the cluster answers", lambda: "time_ms" in (reported := self.ask("/console/info").json) and reported
+        )
 
     def call(self, method, status=200, **message):
         """Calls `method`, for example "Grants/Get", asserts the HTTP status and returns the JSON response."""

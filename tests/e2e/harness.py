@@ -57,7 +57,13 @@ USERS = {
     "auditor": "user/auditor",
     "outsider": "user/outsider",
 }
-ROLES = {"dev1": ["requester"], "dev2": ["requester"], "oncall": ["approver"], "proxy1": ["enforcer"], "auditor": ["auditor"]}
+ROLES = {
+    "dev1": ["requester"],
+    "dev2": ["requester"],
+    "oncall": ["approver"],
+    "proxy1": ["enforcer"],
+    "auditor": ["auditor"],
+}
 
 
 def spiffe_id(user):
@@ -84,12 +90,14 @@ def long_run_only(test):
 def short_run_has(*names):
     """Decorates a class that repeats another class's cases in a second setup. A normal run includes only the cases in `names`, and scripts/test
     --all includes all cases."""
+
     def choose(cls):
         assert all(hasattr(cls, name) for name in names)
         for name in dir(cls):
             if name.startswith("test_") and name not in names and not IS_LONG:
                 setattr(cls, name, None)
         return cls
+
     return choose
 
 
@@ -97,11 +105,13 @@ def load_tests(loader, tests, pattern):
     """The hook by which unittest selects the cases of a module. With LAPSE_PART=2/3, it selects every third case, starting at the second.
 
     This lets meson run the parts of a long file in parallel, with each case in exactly one part."""
+
     def cases(suite):
         for test in suite:
             yield from cases(test) if isinstance(test, unittest.TestSuite) else [test]
+
     part, parts = map(int, os.environ.get("LAPSE_PART", "1/1").split("/"))
-    return loader.suiteClass(list(cases(tests))[part - 1::parts])
+    return loader.suiteClass(list(cases(tests))[part - 1 :: parts])
 
 
 @functools.cache
@@ -130,7 +140,9 @@ def assert_conventional(test, page):
     test.assertIn("process_cpu_seconds_total", page)
     if shutil.which("promtool") is None:
         test.skipTest("there is no promtool: install prometheus")
-    checked = subprocess.run(["promtool", "check", "metrics"], input=page, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    checked = subprocess.run(
+        ["promtool", "check", "metrics"], input=page, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    )
     test.assertEqual((checked.returncode, checked.stdout), (0, ""))
 
 
@@ -178,7 +190,9 @@ def free_ports(n):
 
 
 def run(*args, check=True, input="", **kwargs):
-    done = subprocess.run([str(a) for a in args], input=input, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **kwargs)
+    done = subprocess.run(
+        [str(a) for a in args], input=input, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **kwargs
+    )
     if check and done.returncode != 0:
         raise AssertionError(f"{' '.join(map(str, args))} exited {done.returncode}:\n{done.stdout}{done.stderr}")
     return done
@@ -229,9 +243,15 @@ class Node:
     def flags(self):
         certificate, key, ca = self.cluster.pki.files(f"node{self.id}")
         flags = {
-            "node-id": self.id, "data-dir": self.dir, "listen-client": self.endpoint,
-            "listen-peer": f"{self.host}:{self.peer_port}", "listen-http": f"{self.host}:{self.http_port}",
-            "tls-certificate": certificate, "tls-key": key, "tls-ca-file": ca, "log-format": "json",
+            "node-id": self.id,
+            "data-dir": self.dir,
+            "listen-client": self.endpoint,
+            "listen-peer": f"{self.host}:{self.peer_port}",
+            "listen-http": f"{self.host}:{self.http_port}",
+            "tls-certificate": certificate,
+            "tls-key": key,
+            "tls-ca-file": ca,
+            "log-format": "json",
             **self.cluster.settings,
         }
         return [f"--{key}={value(self) if callable(value) else value}" for key, value in flags.items()]
@@ -246,7 +266,9 @@ class Node:
     def start(self):
         assert self.process is None
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen([*self.place, str(self.program), *self.flags()], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                [*self.place, str(self.program), *self.flags()], stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
         self.starts += 1
         return self
 
@@ -363,9 +385,22 @@ class Cluster:
         return ",".join(f"{node.id}={node.host}:{node.peer_port}" for node in self.nodes)
 
     def init(self, node):
-        run(LAPSED, "init", "--cluster", self.name, "--members", self.members, "--operator", spiffe_id("operator"),
-            "--node-id", node.id, "--data-dir", node.dir, *([] if self.starter else ["--no-policy"]),
-            *(["--recovery-key", self.pki.dir / "recovery.pub"] if self.recovery_key else []))
+        run(
+            LAPSED,
+            "init",
+            "--cluster",
+            self.name,
+            "--members",
+            self.members,
+            "--operator",
+            spiffe_id("operator"),
+            "--node-id",
+            node.id,
+            "--data-dir",
+            node.dir,
+            *([] if self.starter else ["--no-policy"]),
+            *(["--recovery-key", self.pki.dir / "recovery.pub"] if self.recovery_key else []),
+        )
 
     def start(self):
         for node in self.nodes:
@@ -373,8 +408,13 @@ class Cluster:
         self.wait_ready()
         if self.with_roles:
             for user, roles in ROLES.items():
-                self.call("operator", "Cluster", "SetRoles", request_id=f"roles-{user}",
-                          binding={"member": principal(user), "roles": roles})
+                self.call(
+                    "operator",
+                    "Cluster",
+                    "SetRoles",
+                    request_id=f"roles-{user}",
+                    binding={"member": principal(user), "roles": roles},
+                )
 
     def wait_ready(self):
         for node in self.nodes:
@@ -386,7 +426,9 @@ class Cluster:
         checks_leaks = kind is None and is_sanitized()
         for node in self.nodes:
             if node.process is not None and node.process.poll() is None:
-                node.kill(signal.SIGTERM if checks_leaks else signal.SIGKILL)  # LeakSanitizer reports leaks only on a clean exit.
+                node.kill(
+                    signal.SIGTERM if checks_leaks else signal.SIGKILL
+                )  # LeakSanitizer reports leaks only on a clean exit.
             elif node.process is not None:  # The node exited by itself. tests/run.py searches this line for crashes.
                 print(f"node {node.id} exited {node.process.returncode}", file=sys.stderr)
         if kind is not None and os.environ.get("LAPSE_KEEP"):
@@ -395,8 +437,10 @@ class Cluster:
         if kind is not None:
             for node in self.nodes:
                 print(f"--- node {node.id}, end of its log\n{node.log()[-3000:]}", file=sys.stderr)
-        logs = [node.log() for node in self.nodes if checks_leaks]  # Read the logs only now, so that they include the output at exit.
-        reports = [log[max(0, log.index("Sanitizer") - 100):][:8000] for log in logs if "Sanitizer" in log]
+        logs = [
+            node.log() for node in self.nodes if checks_leaks
+        ]  # Read the logs only now, so that they include the output at exit.
+        reports = [log[max(0, log.index("Sanitizer") - 100) :][:8000] for log in logs if "Sanitizer" in log]
         shutil.rmtree(self.dir, ignore_errors=True)
         assert not reports, "\n".join(reports)
 
@@ -405,15 +449,25 @@ class Cluster:
     def environment(self, user):
         """Returns the environment in which `lapse` runs as this user against all nodes."""
         certificate, key, ca = self.pki.files(user)
-        return {**os.environ, "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in self.nodes), "LAPSE_CERTIFICATE": str(certificate),
-                "LAPSE_KEY": str(key), "LAPSE_CA_FILE": str(ca), "LAPSE_TIMEOUT": f"{WAIT_TIMEOUT_S}s", "TZ": "UTC",
-                "XDG_CONFIG_HOME": str(self.dir / "config"), "XDG_CACHE_HOME": str(self.dir / "cache"),
-                "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
+        return {
+            **os.environ,
+            "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in self.nodes),
+            "LAPSE_CERTIFICATE": str(certificate),
+            "LAPSE_KEY": str(key),
+            "LAPSE_CA_FILE": str(ca),
+            "LAPSE_TIMEOUT": f"{WAIT_TIMEOUT_S}s",
+            "TZ": "UTC",
+            "XDG_CONFIG_HOME": str(self.dir / "config"),
+            "XDG_CACHE_HOME": str(self.dir / "cache"),
+            "PATH": f"{LAPSE.parent}:{os.environ['PATH']}",
+        }
 
     def lapse(self, user, *args, code=0, **kwargs):
         """Runs `lapse` as this user against all nodes, and returns the completed process. The exit code must be `code`, unless that is None."""
         done = run(LAPSE, *args, check=False, env=self.environment(user), **kwargs)
-        assert code is None or done.returncode == code, f"lapse {' '.join(map(str, args))} exited {done.returncode}, not {code}:\n{done.stdout}{done.stderr}"
+        assert (
+            code is None or done.returncode == code
+        ), f"lapse {' '.join(map(str, args))} exited {done.returncode}, not {code}:\n{done.stdout}{done.stderr}"
         return done
 
     def said(self, user, *args, code=0, node=None):
@@ -424,13 +478,19 @@ class Cluster:
     # --- gRPC
 
     def channel(self, user, node):
-        channel = grpc.secure_channel(node.endpoint, self.pki.credentials(user),
-                                      options=[("grpc.enable_retries", 0), ("grpc.use_local_subchannel_pool", 1),
-                                               ("grpc.max_receive_message_length", 8 << 20),
-                                               ("grpc.initial_reconnect_backoff_ms", 100),
-                                               # Despite its name, this is the timeout of one connection attempt.
-                                               ("grpc.min_reconnect_backoff_ms", 20000),
-                                               ("grpc.max_reconnect_backoff_ms", 500)])
+        channel = grpc.secure_channel(
+            node.endpoint,
+            self.pki.credentials(user),
+            options=[
+                ("grpc.enable_retries", 0),
+                ("grpc.use_local_subchannel_pool", 1),
+                ("grpc.max_receive_message_length", 8 << 20),
+                ("grpc.initial_reconnect_backoff_ms", 100),
+                # Despite its name, this is the timeout of one connection attempt.
+                ("grpc.min_reconnect_backoff_ms", 20000),
+                ("grpc.max_reconnect_backoff_ms", 500),
+            ],
+        )
         self.channels.append(channel)
         return channel
 
@@ -463,7 +523,11 @@ class Cluster:
             try:
                 return getattr(self.stub(user, service, node), method)(request, timeout=min(10, timeout))
             except grpc.RpcError as error:
-                unknown = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED)
+                unknown = error.code() in (
+                    grpc.StatusCode.UNAVAILABLE,
+                    grpc.StatusCode.UNKNOWN,
+                    grpc.StatusCode.DEADLINE_EXCEEDED,
+                )
                 if not unknown or time.monotonic() > until or timeout < WAIT_TIMEOUT_S:
                     raise
                 self.renew(user, node or self.nodes[0])
@@ -471,22 +535,45 @@ class Cluster:
 
     def exposures(self, point):
         """Returns the open exposures of one enforcement point."""
-        return [each for each in self.call("operator", "Enforcement", "ListExposures", page_size=1000).exposures if each.point == point]
+        return [
+            each
+            for each in self.call("operator", "Enforcement", "ListExposures", page_size=1000).exposures
+            if each.point == point
+        ]
 
     def wait_replaced(self, point):
         """Waits until only one instance (process) of the enforcement point is registered. The cluster opens the exposures of earlier instances
         only when it removes those instances."""
+
         def instances():
             return [each for each in self.call("operator", "Enforcement", "ListPoints").points if each.id == point]
+
         eventually(f"{point} has one instance", lambda: len(instances()) == 1)
 
     def grants(self, user, method, node=None, **fields):
         return self.call(user, "Grants", method, node, **fields)
 
-    def request_active(self, node=None, duration_ms=600_000, resource="db/prod/orders", subject=None, actions=("connect", "read"), **fields):
+    def request_active(
+        self,
+        node=None,
+        duration_ms=600_000,
+        resource="db/prod/orders",
+        subject=None,
+        actions=("connect", "read"),
+        **fields,
+    ):
         """Returns a new grant that dev1 has requested and oncall has approved."""
-        asked = self.grants("dev1", "Request", node, subject=subject or principal("dev1"), resource=resource,
-                            actions=actions, justification="look at order 4711", duration_ms=duration_ms, **fields)
+        asked = self.grants(
+            "dev1",
+            "Request",
+            node,
+            subject=subject or principal("dev1"),
+            resource=resource,
+            actions=actions,
+            justification="look at order 4711",
+            duration_ms=duration_ms,
+            **fields,
+        )
         return self.grants("oncall", "Approve", node, grant_id=asked.grant.id, comment="go ahead").grant
 
     def watch(self, user, node=None, **fields):
@@ -505,6 +592,7 @@ class Cluster:
 
     def leader(self):
         """Waits until a majority of the nodes report the same running node as the leader, and returns that node."""
+
         def attempt():
             votes = {}
             for node in self.alive():
@@ -516,6 +604,7 @@ class Cluster:
                 if node is not None and n > len(self.nodes) // 2:
                     return node
             return None
+
         return eventually("a leader", attempt)
 
     def alive(self):
@@ -527,11 +616,13 @@ class Cluster:
 
     def assert_one_history(self):
         """Asserts G2: all running nodes have the same digest at the same revision."""
+
         def attempt():
             states = [self.try_status(node) for node in self.alive()]
             if None in states or len({(s.revision, s.applied_index) for s in states}) != 1:
                 return None
             return states
+
         states = eventually("all nodes at one revision", attempt)
         digests = {s.digest for s in states}
         assert len(digests) == 1, f"G2 broken: digests {digests} at revision {states[0].revision}"
@@ -539,6 +630,7 @@ class Cluster:
 
 
 # --- generated code -----------------------------------------------------------------------------------------------------
+
 
 def made_once(name, make):
     """Returns a directory that all tests of this build share and must not modify. The first caller fills it with `make(directory)`."""
@@ -555,7 +647,10 @@ def made_once(name, make):
 
 def run_protoc(root, out, *files):
     from grpc_tools import protoc  # Imported here, because it takes 0.25 s and only stub generation needs it.
-    assert protoc.main(["protoc", f"-I{root}", f"--python_out={out}", f"--grpc_python_out={out}", *map(str, files)]) == 0
+
+    assert (
+        protoc.main(["protoc", f"-I{root}", f"--python_out={out}", f"--grpc_python_out={out}", *map(str, files)]) == 0
+    )
 
 
 @functools.cache
@@ -569,8 +664,19 @@ def generated():
     return made
 
 
-_files = {"Grants": "grants", "Cluster": "cluster", "Enforcement": "enforcement", "Policies": "governance", "Locks": "governance",
-          "Eligibilities": "governance", "Reviews": "governance", "Standing": "governance", "RoleExpiries": "governance", "Changes": "governance", "Audit": "audit"}
+_files = {
+    "Grants": "grants",
+    "Cluster": "cluster",
+    "Enforcement": "enforcement",
+    "Policies": "governance",
+    "Locks": "governance",
+    "Eligibilities": "governance",
+    "Reviews": "governance",
+    "Standing": "governance",
+    "RoleExpiries": "governance",
+    "Changes": "governance",
+    "Audit": "audit",
+}
 
 
 def messages(file):

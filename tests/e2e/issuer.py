@@ -114,8 +114,14 @@ class Issuer:
         access_token, refresh_token = secrets.token_urlsafe(), secrets.token_urlsafe()
         self.access_tokens[access_token] = self.refresh_tokens[refresh_token] = login
         return {
-            "token_type": "Bearer", "access_token": access_token, "refresh_token": refresh_token,
-            "id_token": self.sign(self.claims(f"sub-{login['who']}", auth_time=login["time"], acr=login.get("acr", "pwd"), **nonce, **person)),
+            "token_type": "Bearer",
+            "access_token": access_token,
+            "refresh_token": refresh_token,
+            "id_token": self.sign(
+                self.claims(
+                    f"sub-{login['who']}", auth_time=login["time"], acr=login.get("acr", "pwd"), **nonce, **person
+                )
+            ),
         }
 
     # --- Endpoints
@@ -130,8 +136,14 @@ class Issuer:
         if self.token_barrier and request.path == "/token":
             self.token_barrier.wait()
         form |= dict(urllib.parse.parse_qsl(url.query))
-        pages = {"/.well-known/openid-configuration": self.metadata, "/keys": self.keys, "/authorize": self.authorize,
-                 "/token": self.token, "/userinfo": self.userinfo, "/device": self.device}
+        pages = {
+            "/.well-known/openid-configuration": self.metadata,
+            "/keys": self.keys,
+            "/authorize": self.authorize,
+            "/token": self.token,
+            "/userinfo": self.userinfo,
+            "/device": self.device,
+        }
         if self.huge or self.status:
             self.reply(request, self.status or 200, b" " * (10_000_000 if self.huge else 0))
             return
@@ -154,8 +166,11 @@ class Issuer:
 
     def metadata(self, request, form):
         return {
-            "issuer": self.url, "authorization_endpoint": f"{self.url}/authorize", "token_endpoint": f"{self.url}/token",
-            "jwks_uri": f"{self.url}/keys", "userinfo_endpoint": f"{self.url}/userinfo",
+            "issuer": self.url,
+            "authorization_endpoint": f"{self.url}/authorize",
+            "token_endpoint": f"{self.url}/token",
+            "jwks_uri": f"{self.url}/keys",
+            "userinfo_endpoint": f"{self.url}/userinfo",
             "device_authorization_endpoint": f"{self.url}/device",
         }
 
@@ -168,10 +183,19 @@ class Issuer:
         code = secrets.token_urlsafe()
         if form.get("max_age") == "0" or self.person not in self.proved:
             self.proved[self.person] = int(self.clock())
-        self.codes[code] = {"who": self.person, "time": self.proved[self.person], "acr": form.get("acr_values", "pwd").split()[0], "nonce": form.get("nonce"), "redirect_uri": form["redirect_uri"],
-                            "challenge": form["code_challenge"]}
+        self.codes[code] = {
+            "who": self.person,
+            "time": self.proved[self.person],
+            "acr": form.get("acr_values", "pwd").split()[0],
+            "nonce": form.get("nonce"),
+            "redirect_uri": form["redirect_uri"],
+            "challenge": form["code_challenge"],
+        }
         request.send_response(302)
-        request.send_header("Location", form["redirect_uri"] + "?" + urllib.parse.urlencode({"code": code, "state": form.get("state", "")}))
+        request.send_header(
+            "Location",
+            form["redirect_uri"] + "?" + urllib.parse.urlencode({"code": code, "state": form.get("state", "")}),
+        )
         request.send_header("Content-Length", "0")
         request.end_headers()
 
@@ -179,7 +203,11 @@ class Issuer:
         given = (form.get("client_id"), form.get("client_secret"))
         if self.client_secret is not None:
             scheme, _, text = request.headers.get("Authorization", "").partition(" ")
-            given = tuple(map(urllib.parse.unquote, base64.b64decode(text).decode().split(":"))) if scheme == "Basic" else given
+            given = (
+                tuple(map(urllib.parse.unquote, base64.b64decode(text).decode().split(":")))
+                if scheme == "Basic"
+                else given
+            )
         if given != (self.client_id, self.client_secret):
             raise Refused("invalid_client")
 
@@ -189,11 +217,15 @@ class Issuer:
         if self.refuses:
             raise Refused(self.refuses)
         kind = form["grant_type"].rpartition(":")[2]
-        return {"authorization_code": self.take_code, "refresh_token": self.renew, "device_code": self.take_device}[kind](form)
+        return {"authorization_code": self.take_code, "refresh_token": self.renew, "device_code": self.take_device}[
+            kind
+        ](form)
 
     def take_code(self, form):
         login = self.codes.pop(form["code"], None)
-        challenge = base64.urlsafe_b64encode(hashlib.sha256(form["code_verifier"].encode()).digest()).rstrip(b"=").decode()
+        challenge = (
+            base64.urlsafe_b64encode(hashlib.sha256(form["code_verifier"].encode()).digest()).rstrip(b"=").decode()
+        )
         if login is None or login["challenge"] != challenge or login["redirect_uri"] != form["redirect_uri"]:
             raise Refused("invalid_grant")
         return self.tokens_for(login)
@@ -212,7 +244,13 @@ class Issuer:
         self.check_client(request, form)
         code, user_code = secrets.token_urlsafe(), secrets.token_hex(3).upper()
         self.devices[code] = {"user_code": user_code, "who": None}
-        return {"device_code": code, "user_code": user_code, "verification_uri": f"{self.url}/activate", "expires_in": 60, "interval": 1}
+        return {
+            "device_code": code,
+            "user_code": user_code,
+            "verification_uri": f"{self.url}/activate",
+            "expires_in": 60,
+            "interval": 1,
+        }
 
     def type_code(self, user_code, who):
         """Simulates the user `who` entering the code of a device login."""

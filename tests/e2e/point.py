@@ -17,12 +17,31 @@ PING_S = 0.2
 EVERY_LEVEL = 1000  # This point claims to support every feature level, which is safe because it reads only the fields that it needs.
 REPORT_ID = "exposure report"
 
-TERMINATION = {"NOTHING": "TERMINATION_NONE", "SESSIONS": "TERMINATION_WHILE_RUNNING", "ALWAYS": "TERMINATION_ALWAYS", "ASKS": "TERMINATION_CANCEL_ONLY"}
+TERMINATION = {
+    "NOTHING": "TERMINATION_NONE",
+    "SESSIONS": "TERMINATION_WHILE_RUNNING",
+    "ALWAYS": "TERMINATION_ALWAYS",
+    "ASKS": "TERMINATION_CANCEL_ONLY",
+}
 
 
 class Point:
-    def __init__(self, cluster, name, scope=("db/*",), user="proxy1", node=None, lease_ms=15000, ends="ALWAYS", grace_ms=0, address="",
-                 locations=(), process=b"", max_work_ms=0, scans=True):
+    def __init__(
+        self,
+        cluster,
+        name,
+        scope=("db/*",),
+        user="proxy1",
+        node=None,
+        lease_ms=15000,
+        ends="ALWAYS",
+        grace_ms=0,
+        address="",
+        locations=(),
+        process=b"",
+        max_work_ms=0,
+        scans=True,
+    ):
         """`locations` names the places, such as database servers, that the point scans for sessions. Each applies to the whole scope."""
         self.cluster, self.name, self.scope, self.user, self.lease_ms = cluster, name, list(scope), user, lease_ms
         self.ends, self.grace_ms, self.address = ends, grace_ms, address
@@ -41,10 +60,19 @@ class Point:
         self.open()
 
     def open(self):
-        registration = self.m.Registration(id=self.name, instance=self.instance, scope=self.scope, lease_ms=self.lease_ms,
-                                           termination=TERMINATION[self.ends], grace_ms=self.grace_ms, address=self.address, level=EVERY_LEVEL,
-                                           locations="\n".join(f"{pattern} {name}" for pattern in self.scope for name in self.locations),
-                                           process=self.process, max_work_ms=self.max_work_ms)
+        registration = self.m.Registration(
+            id=self.name,
+            instance=self.instance,
+            scope=self.scope,
+            lease_ms=self.lease_ms,
+            termination=TERMINATION[self.ends],
+            grace_ms=self.grace_ms,
+            address=self.address,
+            level=EVERY_LEVEL,
+            locations="\n".join(f"{pattern} {name}" for pattern in self.scope for name in self.locations),
+            process=self.process,
+            max_work_ms=self.max_work_ms,
+        )
         self.send(registration=registration)
         self.stream = self.cluster.stub(self.user, "Enforcement", self.node).Subscribe(iter(self.to_send.get, None))
         self.reader = threading.Thread(target=self.read, daemon=True)
@@ -53,7 +81,10 @@ class Point:
         self.pinger.start()
 
     def __enter__(self):
-        eventually(f"{self.name} is registered and has a lease", lambda: self.error or (self.registered and self.promised_until))
+        eventually(
+            f"{self.name} is registered and has a lease",
+            lambda: self.error or (self.registered and self.promised_until),
+        )
         assert self.error is None, self.error
         return self
 
@@ -81,8 +112,15 @@ class Point:
 
     def fail(self, grant, reason, description="pts/3", abandoned=False):
         """Reports a session under `grant` whose termination is not verified. Returns the session's ID."""
-        session = messages("grant").UnverifiedSession(id=uuid.uuid4().bytes, grants=[{"grant_id": grant.id}], subject=grant.subject, resource=grant.resource,
-                                                      description=description, reason=reason, abandoned=abandoned)
+        session = messages("grant").UnverifiedSession(
+            id=uuid.uuid4().bytes,
+            grants=[{"grant_id": grant.id}],
+            subject=grant.subject,
+            resource=grant.resource,
+            description=description,
+            reason=reason,
+            abandoned=abandoned,
+        )
         with self.lock:
             self.unverified[session.id] = session
             self.version += 1
@@ -110,11 +148,19 @@ class Point:
     def send_exposures(self):
         with self.lock:
             has_evidence = self.wants_report and self.settled == self.seen
-            if self.ends == "NOTHING" or self.in_flight is not None or not (has_evidence or self.committed.version != self.version):
+            if (
+                self.ends == "NOTHING"
+                or self.in_flight is not None
+                or not (has_evidence or self.committed.version != self.version)
+            ):
                 return
             self.wants_report = self.wants_report and not has_evidence
-            self.in_flight = messages("grant").ExposureReport(version=self.version, revision=self.settled, sessions=self.unverified.values(),
-                                                              scan_revision=self.settled if self.scans and self.locations else 0)
+            self.in_flight = messages("grant").ExposureReport(
+                version=self.version,
+                revision=self.settled,
+                sessions=self.unverified.values(),
+                scan_revision=self.settled if self.scans and self.locations else 0,
+            )
             self.send(exposures=self.in_flight)
 
     def acknowledge(self):
@@ -176,7 +222,9 @@ class Point:
 
     def needs_evidence(self, event):
         types = messages("grant")
-        return event.type == types.EVENT_EXPOSURE_OPENED or (event.type == types.EVENT_POINT_ENDED and event.point.instance != self.instance)
+        return event.type == types.EVENT_EXPOSURE_OPENED or (
+            event.type == types.EVENT_POINT_ENDED and event.point.instance != self.instance
+        )
 
     def conclude_report(self, is_committed):
         with self.lock:

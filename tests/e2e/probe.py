@@ -31,14 +31,24 @@ def figures(what, times_ns):
     """Prints one line with the percentiles of the measured times."""
     ordered = sorted(times_ns)
     p99 = ordered[min(len(ordered) - 1, len(ordered) * 99 // 100)]
-    print(f"{what}: {len(ordered)} times, p50 {ms(statistics.median(ordered)):.2f} ms, p99 {ms(p99):.2f} ms, max {ms(ordered[-1]):.2f} ms", flush=True)
+    print(
+        f"{what}: {len(ordered)} times, p50 {ms(statistics.median(ordered)):.2f} ms, p99 {ms(p99):.2f} ms, max {ms(ordered[-1]):.2f} ms",
+        flush=True,
+    )
 
 
 class Slot:
     """The recorded results of one continuous access check."""
 
     def __init__(self, raw):
-        (self.permit_began_ns, self.permit_ended_ns, self.permit_began_boot_ns, self.asked_ns, self.permits, self.denials) = raw
+        (
+            self.permit_began_ns,
+            self.permit_ended_ns,
+            self.permit_began_boot_ns,
+            self.asked_ns,
+            self.permits,
+            self.denials,
+        ) = raw
 
 
 class Probe:
@@ -56,11 +66,22 @@ class Probe:
     def command(self):
         certificate, key, ca = self.cluster.pki.files(self.user)
         # Request the longest lease that the nodes allow, unless the test specifies one.
-        flags = {"endpoints": ",".join(node.endpoint for node in self.nodes), "certificate": certificate, "key": key,
-                 "authorities": ca, "id": self.name, "slots": self.slots_path, "lease-ms": 60000,
-                 **{k.replace("_", "-"): v for k, v in self.flags.items()}}
-        return [*self.place, str(GUARD_PROBE), *[f"--scope={pattern}" for pattern in self.scope],
-                *[f"--{key}" if value is True else f"--{key}={value}" for key, value in flags.items()]]
+        flags = {
+            "endpoints": ",".join(node.endpoint for node in self.nodes),
+            "certificate": certificate,
+            "key": key,
+            "authorities": ca,
+            "id": self.name,
+            "slots": self.slots_path,
+            "lease-ms": 60000,
+            **{k.replace("_", "-"): v for k, v in self.flags.items()},
+        }
+        return [
+            *self.place,
+            str(GUARD_PROBE),
+            *[f"--scope={pattern}" for pattern in self.scope],
+            *[f"--{key}" if value is True else f"--{key}={value}" for key, value in flags.items()],
+        ]
 
     def start(self):
         """Starts a new process with an empty record. It checks the same grants as the previous process."""
@@ -69,7 +90,9 @@ class Probe:
         self.slots_path = self.cluster.dir / f"{self.name}-{id(self):x}-{self.lives}.slots"
         self.log_path = self.slots_path.with_suffix(".log")
         with open(self.log_path, "wb") as log:
-            self.process = subprocess.Popen(self.command(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, bufsize=1)
+            self.process = subprocess.Popen(
+                self.command(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, bufsize=1
+            )
         self.reader = threading.Thread(target=self.read, args=(self.process.stdout,), daemon=True)
         self.reader.start()
         self.said, self.slots = [], None
@@ -98,7 +121,9 @@ class Probe:
     def pause(self):
         self.process.send_signal(signal.SIGSTOP)
         with open(f"/proc/{self.process.pid}/stat") as stat:
-            eventually(f"{self.name} has stopped", lambda: stat.seek(0) or stat.read().rsplit(")", 1)[1].split()[0] == "T")
+            eventually(
+                f"{self.name} has stopped", lambda: stat.seek(0) or stat.read().rsplit(")", 1)[1].split()[0] == "T"
+            )
         self.is_paused = True
         return time.monotonic_ns()
 
@@ -149,13 +174,20 @@ class Probe:
                     return said
             n = len(self.said)
             if time.monotonic() > until or self.process.poll() is not None:
-                raise AssertionError(f"{self.name} never printed the expected message; its last messages: {self.said[-5:]}\n{self.log_path.read_text()}")
+                raise AssertionError(
+                    f"{self.name} never printed the expected message; its last messages: {self.said[-5:]}\n{self.log_path.read_text()}"
+                )
             self.news.wait(1)
 
     def heard(self, kind, since_ns=0, **members):
         with self.news:
-            return [said for said in self.said if said["kind"] == kind and said["at_ns"] >= since_ns
-                    and all(said[key] == value for key, value in members.items())]
+            return [
+                said
+                for said in self.said
+                if said["kind"] == kind
+                and said["at_ns"] >= since_ns
+                and all(said[key] == value for key, value in members.items())
+            ]
 
     def wait_for(self, kind, since_ns=0, **members):
         """Waits for an output message of this kind, not older than `since_ns`, that has these members."""
@@ -224,7 +256,16 @@ class Verdicts:
 
     def revoked(self, grant, returned_ns, probes):
         """Records a revocation that has returned OK. It is verified now, and again in `judge_all`."""
-        self.ends.append((grant, returned_ns, [(probe, probe.slots_path, probe.slot(grant), probe.slots, probe.watched[grant.id][1]) for probe in probes]))
+        self.ends.append(
+            (
+                grant,
+                returned_ns,
+                [
+                    (probe, probe.slots_path, probe.slot(grant), probe.slots, probe.watched[grant.id][1])
+                    for probe in probes
+                ],
+            )
+        )
         for probe in probes:
             if probe.is_running:
                 probe.wait_asked(grant, returned_ns)
@@ -236,7 +277,11 @@ class Verdicts:
             slot = Slot(SLOT.unpack_from(slots, SLOT.size * number))
             self.test.assertGreater(slot.permits, 0, f"{probe.name} never permitted {grant.id}: nothing was tested")
             late_ns = slot.permit_began_ns - returned_ns
-            self.test.assertLessEqual(late_ns, 0, f"G5 broken: {probe.name} permitted {grant.id} {ms(late_ns):.3f} ms after its revocation had returned ({path})")
+            self.test.assertLessEqual(
+                late_ns,
+                0,
+                f"G5 broken: {probe.name} permitted {grant.id} {ms(late_ns):.3f} ms after its revocation had returned ({path})",
+            )
 
     def judge_all(self):
         for end in self.ends:
@@ -247,12 +292,30 @@ def cli(cluster, user, *args, nodes=None):
     """Runs the `lapse` command and returns the completed process."""
     certificate, key, ca = cluster.pki.files(user)
     endpoints = ",".join(node.endpoint for node in nodes or cluster.nodes)
-    return subprocess.run([str(LAPSE), *map(str, args), "--endpoints", endpoints, "--cert", str(certificate), "--key", str(key), "--ca", str(ca)],
-                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    return subprocess.run(
+        [
+            str(LAPSE),
+            *map(str, args),
+            "--endpoints",
+            endpoints,
+            "--cert",
+            str(certificate),
+            "--key",
+            str(key),
+            "--ca",
+            str(ca),
+        ],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+    )
 
 
 def end_request(grant, request_id=None, wait="ENFORCED", **fields):
-    return messages("grants").EndRequest(request_id=request_id or str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=wait, **fields)
+    return messages("grants").EndRequest(
+        request_id=request_id or str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=wait, **fields
+    )
 
 
 class WithProbes(unittest.TestCase):
@@ -294,32 +357,44 @@ class WithProbes(unittest.TestCase):
 
     def revoke(self, grant, node=None, request_id=None, timeout=60, **fields):
         """Makes one revocation attempt. Returns the response and the time at which it arrived."""
-        response = self.cluster.stub("operator", "Grants", node).Revoke(end_request(grant, request_id, **fields), timeout=timeout)
+        response = self.cluster.stub("operator", "Grants", node).Revoke(
+            end_request(grant, request_id, **fields), timeout=timeout
+        )
         return response, time.monotonic_ns()
 
     def revoke_until_ok(self, grant, choose_node, request_id=None):
         """Retries a revocation with the same request_id, possibly on another node, until it succeeds."""
         request_id, ids = request_id or str(uuid.uuid4()), set()
+
         def attempt():
             node = choose_node()
             try:
                 response, returned_ns = self.revoke(grant, node, request_id, timeout=2)
             except grpc.RpcError as error:
-                self.assertIn(error.code(), (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED), error.details())
+                self.assertIn(
+                    error.code(),
+                    (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED),
+                    error.details(),
+                )
                 ids.update(re.findall(r"revoked at revision (\d+)", error.details()))
                 self.cluster.renew("operator", node)
                 return None
             self.assertTrue(response.barrier.done)
-            self.assertLessEqual(ids, {str(response.barrier.id)}, "the barrier differs from the one in an earlier error")
+            self.assertLessEqual(
+                ids, {str(response.barrier.id)}, "the barrier differs from the one in an earlier error"
+            )
             return response, returned_ns
+
         return eventually("the revocation is enforced", attempt)
 
     def denial(self, probe, grant):
         """Waits for the probe's first denial after its last permit of the grant, and returns the record of that denial."""
+
         def attempt():
             changes = probe.changes(grant)
             permits = [i for i, change in enumerate(changes) if change["permit"]]
             return changes[permits[-1] + 1] if permits and permits[-1] + 1 < len(changes) else None
+
         return eventually(f"{probe.name} denies", attempt)
 
     def receipts(self, grant):

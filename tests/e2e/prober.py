@@ -39,7 +39,8 @@ class Prober(Process):
         (cluster.dir / "probe.yaml").write_text(POLICY)
         cluster.lapse("operator", "policy", "apply", cluster.dir / "probe.yaml")
         certificate, key, ca_file = cluster.pki.files(identity)
-        self.path.write_text(f"""[cluster]
+        self.path.write_text(
+            f"""[cluster]
 endpoints = {",".join(node.endpoint for node in cluster.nodes)}
 certificate = {certificate}
 key = {key}
@@ -51,8 +52,22 @@ format = json
 level = debug
 [probe]
 interval-s = {interval_s}
-""" + "".join(f"[target {target}]\n" + "".join(f"{key} = {value}\n" for key, value in {"access-ms": 2000, "pause-ms": 10, "max-delay-ms": 100, "max-watch-ms": 1000, **settings}.items())
-              for target, settings in targets.items()))
+"""
+            + "".join(
+                f"[target {target}]\n"
+                + "".join(
+                    f"{key} = {value}\n"
+                    for key, value in {
+                        "access-ms": 2000,
+                        "pause-ms": 10,
+                        "max-delay-ms": 100,
+                        "max-watch-ms": 1000,
+                        **settings,
+                    }.items()
+                )
+                for target, settings in targets.items()
+            )
+        )
         super().__init__(name, cluster.dir, LAPSE, "probe", "--config", self.path)
 
     def once(self, **how):
@@ -106,7 +121,9 @@ class Web:
         self.agent_port, self.port, self.cache_port = free_ports(3)
         self.agent = Process("agent", directory, LAPSE, "agent", "--config", self.write_agent()).start()
         clean_up(self.agent.stop)
-        self.nginx = Process("nginx", directory, "nginx", "-p", directory, "-e", directory / "nginx-error.log", "-c", self.write_nginx()).start()
+        self.nginx = Process(
+            "nginx", directory, "nginx", "-p", directory, "-e", directory / "nginx-error.log", "-c", self.write_nginx()
+        ).start()
         clean_up(self.nginx.stop)
         eventually("the agent decides", lambda: fetch(self.agent_port, "/readyz")[0] == 200)
         eventually("nginx listens", lambda: fetch(self.port, "/")[0] != 0)
@@ -114,7 +131,8 @@ class Web:
     def write_agent(self):
         certificate, key, ca_file = self.files
         path = self.dir / "agent.conf"
-        path.write_text(f"""[cluster]
+        path.write_text(
+            f"""[cluster]
 endpoints = {self.endpoints}
 certificate = {certificate}
 key = {key}
@@ -129,15 +147,26 @@ proxy = nginx
 subject = user:${{header:X-Forwarded-User}}
 resource = web/${{path}}
 action = read
-""")
+"""
+        )
         return path
 
     def write_nginx(self):
         (self.dir / "users").write_text("probe:{PLAIN}secret\n")
         (self.dir / "users").chmod(0o644)
-        site = shipped("dist/nginx/lapse.conf", {"unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}", "127.0.0.1:8080": f"127.0.0.1:{self.port}",
-                                                 "127.0.0.1:8081": f"127.0.0.1:{self.application.server_port}", "/etc/nginx/users": str(self.dir / "users")})
-        return write_nginx(self.dir, site + f"""
+        site = shipped(
+            "dist/nginx/lapse.conf",
+            {
+                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}",
+                "127.0.0.1:8080": f"127.0.0.1:{self.port}",
+                "127.0.0.1:8081": f"127.0.0.1:{self.application.server_port}",
+                "/etc/nginx/users": str(self.dir / "users"),
+            },
+        )
+        return write_nginx(
+            self.dir,
+            site
+            + f"""
 proxy_cache_path {self.dir}/cache keys_zone=pages:1m;
 server {{
     listen 127.0.0.1:{self.cache_port};
@@ -147,8 +176,16 @@ server {{
         proxy_cache_valid 200 1m;
     }}
 }}
-""")
+""",
+        )
 
     def target(self, port=None, **more):
-        return {"kind": "http", "resource": "web/reports/probe", "action": "read", "url": f"http://127.0.0.1:{port or self.port}/reports/probe", "bound": "no",
-                "header": "Authorization: " + user("probe", "secret")["Authorization"], **more}
+        return {
+            "kind": "http",
+            "resource": "web/reports/probe",
+            "action": "read",
+            "url": f"http://127.0.0.1:{port or self.port}/reports/probe",
+            "bound": "no",
+            "header": "Authorization: " + user("probe", "secret")["Authorization"],
+            **more,
+        }

@@ -16,7 +16,12 @@ class Process:
     """A program that the test starts, and terminates by its pid."""
 
     def __init__(self, name, directory, *args):
-        self.name, self.log_path, self.args, self.process = name, directory / f"{name}.log", [str(a) for a in args], None
+        self.name, self.log_path, self.args, self.process = (
+            name,
+            directory / f"{name}.log",
+            [str(a) for a in args],
+            None,
+        )
 
     def start(self):
         with open(self.log_path, "ab") as log:
@@ -49,7 +54,13 @@ class Application(http.server.ThreadingHTTPServer):
 
         def do_GET(self):
             taken = len(self.rfile.read(int(self.headers.get("Content-Length", 0))))
-            body = json.dumps({"path": self.path, "grant": self.headers.get("X-Lapse-Grant", ""), **({"taken": taken} if taken else {})}).encode()
+            body = json.dumps(
+                {
+                    "path": self.path,
+                    "grant": self.headers.get("X-Lapse-Grant", ""),
+                    **({"taken": taken} if taken else {}),
+                }
+            ).encode()
             self.send_response(200)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
@@ -96,8 +107,13 @@ def shipped(file, changes):
 
 
 def write_nginx(directory, site, name="nginx"):
-    temporary = "".join(f"{kind}_temp_path {directory}/{name}-{kind};\n" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    temporary = "".join(
+        f"{kind}_temp_path {directory}/{name}-{kind};\n"
+        for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+    )
     path = directory / f"{name}.conf"
     root = "user root;\n" if os.geteuid() == 0 else ""
-    path.write_text(f"{root}daemon off;\nworker_processes 2;\npid {directory}/{name}.pid;\nevents {{}}\nhttp {{\naccess_log off;\n{temporary}{site}}}\n")
+    path.write_text(
+        f"{root}daemon off;\nworker_processes 2;\npid {directory}/{name}.pid;\nevents {{}}\nhttp {{\naccess_log off;\n{temporary}{site}}}\n"
+    )
     return path

@@ -31,12 +31,16 @@ class Point:
         self.reader, self.port, self.process = reader, free_ports(1)[0], None
         self.log_path = reader.dir / f"agent-{point_id}.log"
         pki, self.config = reader.dir / "cluster" / "pki", reader.dir / f"agent-{point_id}.conf"
-        self.config.write_text(f"[cluster]\nendpoints = {reader.endpoints}\ncertificate = {pki}/{user}.pem\nkey = {pki}/{user}.key\n"
-                               f"ca-file = {pki}/ca.pem\n[point]\nid = {point_id}\nscope = {scope}\n[http]\nlisten = 127.0.0.1:{self.port}\n")
+        self.config.write_text(
+            f"[cluster]\nendpoints = {reader.endpoints}\ncertificate = {pki}/{user}.pem\nkey = {pki}/{user}.key\n"
+            f"ca-file = {pki}/ca.pem\n[point]\nid = {point_id}\nscope = {scope}\n[http]\nlisten = 127.0.0.1:{self.port}\n"
+        )
 
     def begin(self):
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen([LAPSE, "agent", "--config", self.config], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                [LAPSE, "agent", "--config", self.config], stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
         return self
 
     def start(self):
@@ -53,7 +57,9 @@ class Point:
     def ask(self, method, path, body=None):
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         try:
-            connection.request(method, path, body=body and json.dumps(body), headers={"Content-Type": "application/json"})
+            connection.request(
+                method, path, body=body and json.dumps(body), headers={"Content-Type": "application/json"}
+            )
             response = connection.getresponse()
             return response.status, response.read().decode()
         except OSError:
@@ -67,7 +73,9 @@ class Point:
 
     def permits(self, subject, resource, action="connect"):
         shows = {"spiffe_id": subject} if subject.startswith("spiffe://") else {}
-        status, body = self.ask("POST", "/v1/check", {"subject": subject, "resource": resource, "action": action, **shows})
+        status, body = self.ask(
+            "POST", "/v1/check", {"subject": subject, "resource": resource, "action": action, **shows}
+        )
         return status == 200 and json.loads(body)["permit"]
 
 
@@ -82,8 +90,15 @@ class Reader:
         self.work = self.dir / "work"
         self.work.mkdir()
         port = port or ports_in_a_row()
-        self.env = {**os.environ, "LAPSE_BUILD": str(BUILD), "LAPSE_PORT": str(port), "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s", "TZ": "UTC",
-                    "XDG_CONFIG_HOME": str(self.dir / "config"), "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
+        self.env = {
+            **os.environ,
+            "LAPSE_BUILD": str(BUILD),
+            "LAPSE_PORT": str(port),
+            "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s",
+            "TZ": "UTC",
+            "XDG_CONFIG_HOME": str(self.dir / "config"),
+            "PATH": f"{LAPSE.parent}:{os.environ['PATH']}",
+        }
         self.endpoints = ",".join(f"127.0.0.1:{port + 10 * i}" for i in range(nodes))
         test.addCleanup(self.stop)
         harness.run(DEV_CLUSTER, "start", self.dir / "cluster", "--nodes", nodes, "--starter", env=self.env)
@@ -113,12 +128,18 @@ class Reader:
         done = harness.run(*how.pop("args"), check=False, **how)
         output = done.stdout + done.stderr
         named = done.returncode == 7 and "NOT ENDED" in output.replace("_", " ") and "edge-eu-1" in output
-        self.test.assertIn(done.returncode, (done.returncode if code is None or named else code,), f"{self.path}: {user}: {command}\n{done.stdout}{done.stderr}")
+        self.test.assertIn(
+            done.returncode,
+            (done.returncode if code is None or named else code,),
+            f"{self.path}: {user}: {command}\n{done.stdout}{done.stderr}",
+        )
         return output
 
     def take(self, start):
         self.test.assertTrue(self.commands, f"{self.path} has no command {start} left")
-        self.test.assertTrue(self.commands[0].startswith(start), f"{self.path}: the next command is not {start}:\n{self.commands[0]}")
+        self.test.assertTrue(
+            self.commands[0].startswith(start), f"{self.path}: the next command is not {start}:\n{self.commands[0]}"
+        )
         return self.commands.pop(0)
 
     def does(self, start, user="operator", code=0):
@@ -130,14 +151,22 @@ class Reader:
         self.n_outputs += 1
         path = self.work / f"output{self.n_outputs}"
         with open(path, "w") as output:
-            process = subprocess.Popen(**self.arguments(user, "exec env " + self.take(start)), stdin=stdin, stdout=output, stderr=subprocess.STDOUT)
+            process = subprocess.Popen(
+                **self.arguments(user, "exec env " + self.take(start)),
+                stdin=stdin,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+            )
         self.test.addCleanup(process.wait)
         self.test.addCleanup(process.kill)
         return path.read_text
 
     def grant(self, user, resource, more="", action="connect"):
         """Returns the ID of a new active grant for `user`."""
-        grant = self.shell(user, f"lapse request --resource {resource} --action {action} --duration 15m --reason 'order 4711 hangs' --output id {more}").strip()
+        grant = self.shell(
+            user,
+            f"lapse request --resource {resource} --action {action} --duration 15m --reason 'order 4711 hangs' --output id {more}",
+        ).strip()
         if self.state(grant) == "PENDING":
             self.shell("oncall", f"lapse approve {grant}")
         return grant

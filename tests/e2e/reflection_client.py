@@ -88,7 +88,9 @@ class Api:
         method = self.service.methods_by_name[name]
         request = self.factory.GetPrototype(method.input_type)(**fields)
         response = self.factory.GetPrototype(method.output_type)
-        call = self.channel.unary_unary(f"/{self.service.full_name}/{name}",
-                                        request_serializer=lambda m: m.SerializeToString(),
-                                        response_deserializer=response.FromString)
+        call = self.channel.unary_unary(
+            f"/{self.service.full_name}/{name}",
+            request_serializer=lambda m: m.SerializeToString(),
+            response_deserializer=response.FromString,
+        )
         return call(request, timeout=60)

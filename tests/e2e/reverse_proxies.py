@@ -25,10 +25,21 @@ class ReverseProxy:
         self.port, self.h2_port, self.agent_port = free_ports(3)
         self.dir = cluster.dir / f"{self.name}-{self.port}"
         self.dir.mkdir()
-        self.upstreams = {"127.0.0.1:8081": f"127.0.0.1:{application_port}", "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}"}
+        self.upstreams = {
+            "127.0.0.1:8081": f"127.0.0.1:{application_port}",
+            "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
+        }
         self.agent = Process("agent", self.dir, LAPSE, "agent", "--config", self.write_agent_config())
-        self.proxy = Process(self.name, self.dir, "env", f"HOME={self.dir}", f"XDG_CONFIG_HOME={self.dir}", f"XDG_DATA_HOME={self.dir}",
-                             self.program, *self.configure())
+        self.proxy = Process(
+            self.name,
+            self.dir,
+            "env",
+            f"HOME={self.dir}",
+            f"XDG_CONFIG_HOME={self.dir}",
+            f"XDG_DATA_HOME={self.dir}",
+            self.program,
+            *self.configure(),
+        )
 
     def __enter__(self):
         try:
@@ -63,14 +74,22 @@ class ReverseProxy:
                 assert process.process.poll() is None, process.log()[-3000:]
             status, headers, _ = fetch(self.port, "/ready", user("dev1"))
             return headers.get("X-Lapse-Reason") == "NO_GRANT" if self.checked else status == 200
+
         eventually(f"{self.name} is ready", is_ready)
 
     def grant(self, path, **fields):
         """Returns an active grant of dev1 for GET requests to wiki.example, after the agent has received it."""
-        grant = self.cluster.request_active(self.cluster.leader(), resource=f"{self.name}/wiki.example{path}", actions=["get"], **fields)
-        check = f'{{"subject": "user:dev2", "resource": "{self.name}/x", "action": "get", "revision": {grant.revision}}}'
-        eventually("the agent has the grant",
-                   lambda: '"NO_GRANT"' in fetch(self.agent_port, "/v1/check", {"Content-Type": "application/json"}, "POST", check)[2])
+        grant = self.cluster.request_active(
+            self.cluster.leader(), resource=f"{self.name}/wiki.example{path}", actions=["get"], **fields
+        )
+        check = (
+            f'{{"subject": "user:dev2", "resource": "{self.name}/x", "action": "get", "revision": {grant.revision}}}'
+        )
+        eventually(
+            "the agent has the grant",
+            lambda: '"NO_GRANT"'
+            in fetch(self.agent_port, "/v1/check", {"Content-Type": "application/json"}, "POST", check)[2],
+        )
         return grant
 
     def write(self, name, text):
@@ -92,7 +111,9 @@ class ReverseProxy:
 
     def write_agent_config(self):
         certificate, key, ca = self.cluster.pki.files("proxy1")
-        return self.write("agent.conf", f"""
+        return self.write(
+            "agent.conf",
+            f"""
 [cluster]
 endpoints = {",".join(node.endpoint for node in self.cluster.nodes)}
 certificate = {certificate}
@@ -108,18 +129,23 @@ state-directory = {self.dir}/state
 subject = user:${{header:X-Forwarded-User}}
 resource = {self.name}/${{host}}/${{path}}
 action = ${{method}}
-""")
+""",
+        )
 
 
 class Nginx(ReverseProxy):
     name, program, minimum_version, file = "nginx", "/usr/sbin/nginx", (1, 22), "dist/nginx/lapse.conf"
 
     def configure(self):
-        site = self.edit({"unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}",
-                          "127.0.0.1:8081": self.upstreams["127.0.0.1:8081"],
-                          "/etc/nginx/users": str(self.write("users", "dev1:{PLAIN}pw\n")),
-                          "listen 127.0.0.1:8080;": f"listen 127.0.0.1:{self.port}; listen 127.0.0.1:{self.h2_port} http2;"},
-                         r"auth_request /.*;")
+        site = self.edit(
+            {
+                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}",
+                "127.0.0.1:8081": self.upstreams["127.0.0.1:8081"],
+                "/etc/nginx/users": str(self.write("users", "dev1:{PLAIN}pw\n")),
+                "listen 127.0.0.1:8080;": f"listen 127.0.0.1:{self.port}; listen 127.0.0.1:{self.h2_port} http2;",
+            },
+            r"auth_request /.*;",
+        )
         return "-p", self.dir, "-e", self.dir / "error.log", "-c", write_nginx(self.dir, site)
 
 
@@ -127,9 +153,15 @@ class HAProxy(ReverseProxy):
     name, program, minimum_version, file = "haproxy", "/usr/sbin/haproxy", (2, 6), "dist/haproxy/lapse.cfg"
 
     def configure(self):
-        text = self.edit(self.upstreams | {"/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"), "change-me": "pw",
-                                           "bind 127.0.0.1:8080": f"bind 127.0.0.1:{self.port}\n    bind 127.0.0.1:{self.h2_port} proto h2"},
-                         r"http-request (deny|lua).*")
+        text = self.edit(
+            self.upstreams
+            | {
+                "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
+                "change-me": "pw",
+                "bind 127.0.0.1:8080": f"bind 127.0.0.1:{self.port}\n    bind 127.0.0.1:{self.h2_port} proto h2",
+            },
+            r"http-request (deny|lua).*",
+        )
         return "-db", "-f", self.write("haproxy.cfg", text)
 
 
@@ -138,10 +170,16 @@ class Caddy(ReverseProxy):
 
     def configure(self):
         self.h2_port = self.port
-        text = self.edit(self.upstreams | {"http://:8080": f"http://:{self.port}", "protocols h1 h2": "protocols h1 h2 h2c",
-                                           "admin off": "admin off\n\tgrace_period 1ms",
-                                           "/etc/caddy/users": str(self.write("users", f"dev1 {BCRYPT_OF_PW}\n"))},
-                         r"(?s)\t\tforward_auth .*?\n\t\t}\n")
+        text = self.edit(
+            self.upstreams
+            | {
+                "http://:8080": f"http://:{self.port}",
+                "protocols h1 h2": "protocols h1 h2 h2c",
+                "admin off": "admin off\n\tgrace_period 1ms",
+                "/etc/caddy/users": str(self.write("users", f"dev1 {BCRYPT_OF_PW}\n")),
+            },
+            r"(?s)\t\tforward_auth .*?\n\t\t}\n",
+        )
         return "run", "--config", self.write("Caddyfile", text)
 
 
@@ -159,7 +197,16 @@ class Traefik(ReverseProxy):
     def configure(self):
         self.h2_port = self.port
         users = self.write("users", "dev1:{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
-        routes = self.write("lapse.yml", self.edit(self.upstreams | {"/etc/traefik/users": str(users)}, r", lapse(?=\])"))
-        static = shipped("dist/traefik/traefik.yml", {"127.0.0.1:8080": f"127.0.0.1:{self.port}\n    transport: {{lifeCycle: {{graceTimeOut: 1ms}}}}",
-                                                      "/etc/traefik/lapse.yml": str(routes)})
-        return "--configFile", self.write("traefik.yml", static + "global: {checkNewVersion: false, sendAnonymousUsage: false}\n")
+        routes = self.write(
+            "lapse.yml", self.edit(self.upstreams | {"/etc/traefik/users": str(users)}, r", lapse(?=\])")
+        )
+        static = shipped(
+            "dist/traefik/traefik.yml",
+            {
+                "127.0.0.1:8080": f"127.0.0.1:{self.port}\n    transport: {{lifeCycle: {{graceTimeOut: 1ms}}}}",
+                "/etc/traefik/lapse.yml": str(routes),
+            },
+        )
+        return "--configFile", self.write(
+            "traefik.yml", static + "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
+        )

@@ -62,7 +62,9 @@ class AgentTest(unittest.TestCase):
         cls.http_port, cls.metrics_port, cls.authz_port, cls.nginx_port, cls.haproxy_port, cls.tls_port = free_ports(6)
         cls.write_agent_config()
         cls.agent = Process("agent", cls.dir, LAPSE, "agent", "--config", cls.dir / "agent.conf").start()
-        cls.nginx = Process("nginx", cls.dir, "nginx", "-p", cls.dir, "-e", cls.dir / "nginx-error.log", "-c", cls.write_nginx_config()).start()
+        cls.nginx = Process(
+            "nginx", cls.dir, "nginx", "-p", cls.dir, "-e", cls.dir / "nginx-error.log", "-c", cls.write_nginx_config()
+        ).start()
         cls.haproxy = Process("haproxy", cls.dir, "haproxy", "-db", "-f", cls.write_haproxy_config()).start()
         for process in (cls.nginx, cls.haproxy, cls.agent):
             cls.addClassCleanup(process.stop)
@@ -80,7 +82,8 @@ class AgentTest(unittest.TestCase):
     @classmethod
     def write_agent_config(cls, resource="web/${path}", lease_ms=3000):
         certificate, key, ca = cls.cluster.pki.files("proxy1")
-        (cls.dir / "agent.conf").write_text(f"""
+        (cls.dir / "agent.conf").write_text(
+            f"""
 [cluster]
 endpoints = {",".join(node.endpoint for node in cls.cluster.nodes)}
 certificate = {certificate}
@@ -117,16 +120,20 @@ subject = user:${{header:X-Forwarded-User}}
 resource = {resource}
 action.GET = read
 action.* = write
-""")
+"""
+        )
 
     @classmethod
     def shipped_nginx_site(cls, agent, port):
-        return shipped("dist/nginx/lapse.conf", {
-            "unix:/run/lapse-agent/http.sock": agent,
-            "127.0.0.1:8080": f"127.0.0.1:{port}",
-            "127.0.0.1:8081": f"127.0.0.1:{cls.application.server_port}",
-            "/etc/nginx/users": str(cls.dir / "users"),
-        })
+        return shipped(
+            "dist/nginx/lapse.conf",
+            {
+                "unix:/run/lapse-agent/http.sock": agent,
+                "127.0.0.1:8080": f"127.0.0.1:{port}",
+                "127.0.0.1:8081": f"127.0.0.1:{cls.application.server_port}",
+                "/etc/nginx/users": str(cls.dir / "users"),
+            },
+        )
 
     @classmethod
     def write_nginx_config(cls):
@@ -145,21 +152,29 @@ action.* = write
     def tls_site(cls, site):
         """Returns a copy of the site for clients with certificates."""
         certificate, key, ca = cls.cluster.pki.files("node1")
-        server = site[site.index("server {\n"):]
-        server = server.replace(f"listen 127.0.0.1:{cls.nginx_port};", f"listen 127.0.0.1:{cls.tls_port} ssl;\nssl_certificate {certificate};\n"
-                                f"ssl_certificate_key {key};\nssl_client_certificate {ca};\nssl_verify_client on;")
+        server = site[site.index("server {\n") :]
+        server = server.replace(
+            f"listen 127.0.0.1:{cls.nginx_port};",
+            f"listen 127.0.0.1:{cls.tls_port} ssl;\nssl_certificate {certificate};\n"
+            f"ssl_certificate_key {key};\nssl_client_certificate {ca};\nssl_verify_client on;",
+        )
         return "\n".join(line for line in server.splitlines() if "auth_basic" not in line) + "\n"
 
     @classmethod
     def write_haproxy_config(cls):
         path = cls.dir / "haproxy.cfg"
-        path.write_text(shipped("dist/haproxy/lapse.cfg", {
-            "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
-            "127.0.0.1:7480": f"127.0.0.1:{cls.http_port}",
-            "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}",
-            "127.0.0.1:8081": f"127.0.0.1:{cls.application.server_port}",
-            "user dev1 insecure-password change-me": "user dev1 insecure-password pw",
-        }))
+        path.write_text(
+            shipped(
+                "dist/haproxy/lapse.cfg",
+                {
+                    "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
+                    "127.0.0.1:7480": f"127.0.0.1:{cls.http_port}",
+                    "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}",
+                    "127.0.0.1:8081": f"127.0.0.1:{cls.application.server_port}",
+                    "user dev1 insecure-password change-me": "user dev1 insecure-password pw",
+                },
+            )
+        )
         return path
 
     @classmethod
@@ -167,9 +182,13 @@ action.* = write
         def attempt():
             assert cls.agent.process.poll() is None, cls.agent.log()[-3000:]
             return fetch(cls.http_port, "/readyz")[0] == 200
+
         eventually("the agent decides", attempt)
-        eventually("HAProxy's health check has noticed",
-                   lambda: fetch(cls.haproxy_port, "/", user("dev1"))[1].get("X-Lapse-Reason") not in (None, "AGENT_UNREACHABLE"))
+        eventually(
+            "HAProxy's health check has noticed",
+            lambda: fetch(cls.haproxy_port, "/", user("dev1"))[1].get("X-Lapse-Reason")
+            not in (None, "AGENT_UNREACHABLE"),
+        )
 
     def restart_agent(self):
         self.agent.start()
@@ -197,14 +216,22 @@ action.* = write
             for name in (first, second):
                 at_node = self.cluster.grants("proxy1", "Check", subject=name, resource="web/names", action="read")
                 at_point = self.check("web/names", subject=name, revision=at_node.revision)
-                self.assertEqual((at_node.verdict == "LOCKED", at_point["reason"] == "LOCKED"), (name in locked,) * 2, (name, at_point))
+                self.assertEqual(
+                    (at_node.verdict == "LOCKED", at_point["reason"] == "LOCKED"),
+                    (name in locked,) * 2,
+                    (name, at_point),
+                )
 
         self.cluster.lapse("operator", "account", "add", first, "certificate", second, "--yes")
-        self.cluster.lapse("operator", "lock", "subject", first, "--reason", "laptop lost", "--yes", "--until", "committed")
+        self.cluster.lapse(
+            "operator", "lock", "subject", first, "--reason", "laptop lost", "--yes", "--until", "committed"
+        )
         expect_locked(first, second)
         self.cluster.lapse("operator", "unlock", f"subject:{first}")
         expect_locked()
-        self.cluster.lapse("operator", "lock", "subject", second, "--reason", "laptop lost", "--yes", "--until", "committed")
+        self.cluster.lapse(
+            "operator", "lock", "subject", second, "--reason", "laptop lost", "--yes", "--until", "committed"
+        )
         self.agent.stop()
         self.agent.start()  # The new process receives the lock in a snapshot.
         self.wait_deciding()
@@ -220,8 +247,11 @@ action.* = write
     def pass_and_revoke(self, port, resource):
         status, _, body = self.through(port, f"/{resource}")
         self.assertEqual(status, 403, "there is no grant yet")
-        self.assertEqual(body, f"there is no active grant for it (NO_GRANT). Request one: lapse request --resource web/{resource} --action read "
-                               "--duration 15m --reason WHY\n")
+        self.assertEqual(
+            body,
+            f"there is no active grant for it (NO_GRANT). Request one: lapse request --resource web/{resource} --action read "
+            "--duration 15m --reason WHY\n",
+        )
         grant = self.grant(f"web/{resource}")
         status, _, body = self.through(port, f"/{resource}?page=2")
         self.assertEqual(status, 200, body)
@@ -233,7 +263,10 @@ action.* = write
         refused = time.monotonic()
         self.assertEqual(status, 403, "G5: a request after an enforced revocation passed")
         self.assertNotEqual(headers.get("X-Lapse-Reason", "ALLOWS"), "ALLOWS")
-        print(f"revoked and enforced in {(enforced - began) * 1000:.1f} ms; refused {(refused - began) * 1000:.1f} ms after the call began", flush=True)
+        print(
+            f"revoked and enforced in {(enforced - began) * 1000:.1f} ms; refused {(refused - began) * 1000:.1f} ms after the call began",
+            flush=True,
+        )
 
     def test_nginx_passes_until_the_grant_is_revoked(self):
         for i in range(5):
@@ -247,9 +280,13 @@ action.* = write
 
     def logged(self, request_id, code):
         """Waits for the log entry of this call with this status. On a busy machine, another node may have rejected an earlier attempt."""
+
         def attempt():
             lines = (json.loads(line) for node in self.cluster.nodes for line in node.log().splitlines())
-            return next((line for line in lines if (line.get("request_id"), line.get("code")) == (request_id, code)), None)
+            return next(
+                (line for line in lines if (line.get("request_id"), line.get("code")) == (request_id, code)), None
+            )
+
         return eventually(f"{request_id} is in a log", attempt)
 
     def test_an_id_traces_a_request_from_the_command_through_the_node_to_the_agent(self):
@@ -258,9 +295,20 @@ action.* = write
         response = json.loads(self.cluster.said("oncall", *revoke, "--request-id", "INC-4711"))
         line = self.logged("INC-4711", "OK")
         self.assertEqual(response["requestId"], "INC-4711")
-        self.assertEqual({key: line[key] for key in ("level", "principal", "method", "revision", "grant")},
-                         {"level": "info", "principal": principal("oncall"), "method": "Grants/Revoke", "revision": int(response["revision"]), "grant": grant.id})
-        eventually("the agent names the revision", lambda: re.search(rf"grant ended grant={grant.id} .* revision={response['revision']}\n", self.agent.log()))
+        self.assertEqual(
+            {key: line[key] for key in ("level", "principal", "method", "revision", "grant")},
+            {
+                "level": "info",
+                "principal": principal("oncall"),
+                "method": "Grants/Revoke",
+                "revision": int(response["revision"]),
+                "grant": grant.id,
+            },
+        )
+        eventually(
+            "the agent names the revision",
+            lambda: re.search(rf"grant ended grant={grant.id} .* revision={response['revision']}\n", self.agent.log()),
+        )
 
         output = self.cluster.said("oncall", *revoke, code=5)
         refused = self.logged(re.search(r", request id ([0-9a-f-]{36})\)$", output)[1], "FAILED_PRECONDITION")
@@ -268,16 +316,27 @@ action.* = write
         self.assertIn(refused["error"], output)
 
     def test_another_programs_trace_id_becomes_the_request_id_and_denials_are_logged_at_a_limited_rate(self):
-        cluster = self.enterContext(Cluster(nodes=1))  # Denials in other tests would consume part of the per-minute log limit.
+        cluster = self.enterContext(
+            Cluster(nodes=1)
+        )  # Denials in other tests would consume part of the per-minute log limit.
         stub = cluster.stub("outsider", "Cluster")
         traces = [f"{i:032x}" for i in range(1, 201)]
         for trace in traces:
             with self.assertRaises(grpc.RpcError) as refusal:
-                stub.ListRoles(harness.messages("cluster").ListRolesRequest(), metadata=[("traceparent", f"00-{trace}-00f067aa0ba902b7-01")])
+                stub.ListRoles(
+                    harness.messages("cluster").ListRolesRequest(),
+                    metadata=[("traceparent", f"00-{trace}-00f067aa0ba902b7-01")],
+                )
             answered = dict([*refusal.exception.initial_metadata(), *refusal.exception.trailing_metadata()])
             self.assertEqual(answered["x-request-id"], trace)
-        log = eventually("60 are logged", lambda: (log := cluster.nodes[0].log()).count('"request_id":"000000') >= 60 and log)
-        self.assertLess(log.count('"request_id":"000000'), len(traces), "the limit is 60 entries per minute, and a new minute may have begun")
+        log = eventually(
+            "60 are logged", lambda: (log := cluster.nodes[0].log()).count('"request_id":"000000') >= 60 and log
+        )
+        self.assertLess(
+            log.count('"request_id":"000000'),
+            len(traces),
+            "the limit is 60 entries per minute, and a new minute may have begun",
+        )
 
     def test_the_example_configurations_admit_a_user_with_a_grant(self):
         """Runs `lapse agent --example` with dist/nginx. Only addresses and paths are changed."""
@@ -287,20 +346,51 @@ action.* = write
         certificate, key, ca = self.cluster.pki.files("proxy1")
         for shipped, here in {
             "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420": ",".join(node.endpoint for node in self.cluster.nodes),
-            "/etc/lapse/agent.pem": certificate, "/etc/lapse/agent.key": key, "/etc/lapse/ca.pem": ca,
-            "/run/lapse-agent": work, "/var/lib/lapse-agent": work, "127.0.0.1:7482": f"127.0.0.1:{metrics}",
+            "/etc/lapse/agent.pem": certificate,
+            "/etc/lapse/agent.key": key,
+            "/etc/lapse/ca.pem": ca,
+            "/run/lapse-agent": work,
+            "/var/lib/lapse-agent": work,
+            "127.0.0.1:7482": f"127.0.0.1:{metrics}",
         }.items():
             self.assertIn(shipped, config)
             config = config.replace(shipped, str(here))
         (work / "agent.conf").write_text(config)
         site = self.write_nginx(self.shipped_nginx_site(f"unix:{work}/http.sock", port), "example-nginx")
-        for process in (Process("example-agent", self.dir, LAPSE, "agent", "--config", work / "agent.conf"),
-                        Process("example-nginx", self.dir, "nginx", "-p", self.dir, "-e", self.dir / "example-nginx-error.log", "-c", site)):
+        for process in (
+            Process("example-agent", self.dir, LAPSE, "agent", "--config", work / "agent.conf"),
+            Process(
+                "example-nginx",
+                self.dir,
+                "nginx",
+                "-p",
+                self.dir,
+                "-e",
+                self.dir / "example-nginx-error.log",
+                "-c",
+                site,
+            ),
+        ):
             process.start()
             self.addCleanup(process.stop)
-        eventually("the denial reports NO_GRANT", lambda: self.through(port, "/reports/q3")[1].get("X-Lapse-Reason") == "NO_GRANT")
-        grant = self.cluster.said("dev1", "request", "--resource", "web/reports/q3", "--action", "read", "--duration", "15m", "--reason", "the numbers of q3",
-                                  "--output", "id").strip()
+        eventually(
+            "the denial reports NO_GRANT",
+            lambda: self.through(port, "/reports/q3")[1].get("X-Lapse-Reason") == "NO_GRANT",
+        )
+        grant = self.cluster.said(
+            "dev1",
+            "request",
+            "--resource",
+            "web/reports/q3",
+            "--action",
+            "read",
+            "--duration",
+            "15m",
+            "--reason",
+            "the numbers of q3",
+            "--output",
+            "id",
+        ).strip()
         self.cluster.said("oncall", "approve", grant)
         eventually("the user is admitted", lambda: self.through(port, "/reports/q3")[0] == 200)
         self.assertEqual(self.through(port, "/reports/q3", name="dev2")[0], 403)
@@ -310,12 +400,20 @@ action.* = write
     def test_a_link_cannot_inject_html_or_a_command_into_a_denial(self):
         for port in (self.nginx_port, self.haproxy_port):
             status, headers, body = self.through(port, "/reports/%3Cb%3E$(id)'.html")
-            self.assertEqual((status, headers.get("Content-Type"), headers.get("X-Content-Type-Options")), (403, "text/plain; charset=utf-8", "nosniff"))
+            self.assertEqual(
+                (status, headers.get("Content-Type"), headers.get("X-Content-Type-Options")),
+                (403, "text/plain; charset=utf-8", "nosniff"),
+            )
             self.assertIn("--resource web/reports/%3Cb%3E%24%28id%29%27.html --action", body)
 
     def test_headers_forged_by_the_client_have_no_effect(self):
         self.grant("web/mine")
-        forged = {"X-Original-URI": "/mine", "X-Forwarded-User": "dev1", "X-Original-Method": "GET", "X-Lapse-Decision": "permit"}
+        forged = {
+            "X-Original-URI": "/mine",
+            "X-Forwarded-User": "dev1",
+            "X-Original-Method": "GET",
+            "X-Lapse-Decision": "permit",
+        }
         for port in (self.nginx_port, self.haproxy_port):
             self.assertEqual(self.through(port, "/mine")[0], 200)
             self.assertEqual(self.through(port, "/others", **forged)[0], 403)
@@ -326,8 +424,13 @@ action.* = write
         for port in (self.nginx_port, self.haproxy_port):
             for host, passes in ((b"web.example.org", True), (b"web.example.org\0.secret", False)):
                 with socket.create_connection(("127.0.0.1", port)) as connection:
-                    connection.sendall(b"GET /nul HTTP/1.1\r\nHost: " + host + b"\r\nConnection: close\r\nAuthorization: "
-                                       + user("dev1")["Authorization"].encode() + b"\r\n\r\n")
+                    connection.sendall(
+                        b"GET /nul HTTP/1.1\r\nHost: "
+                        + host
+                        + b"\r\nConnection: close\r\nAuthorization: "
+                        + user("dev1")["Authorization"].encode()
+                        + b"\r\n\r\n"
+                    )
                     status = int(connection.makefile("rb").readline().split()[1])
                 self.assertEqual(status == 200, passes, f"{host} got {status}")
 
@@ -358,9 +461,20 @@ action.* = write
         self.check("web/public/page", revision=grant.revision)
         for port in (self.nginx_port, self.haproxy_port):
             self.assertEqual(self.through(port, "/public/page")[0], 200)
-            for path in ("/public/../secret", "/public/%2e%2e/secret", "/public/..%2fsecret", "/public//secret", "/public/;x/../secret", "/public/%00",
-                         "/public/.%2e;/secret", "/public/%252e%252e/secret", "/public/..%20/secret", "/public/%EF%BC%8E%EF%BC%8E/secret",
-                         "/public/..%5csecret", "/public/%C0%AE%C0%AE/secret"):
+            for path in (
+                "/public/../secret",
+                "/public/%2e%2e/secret",
+                "/public/..%2fsecret",
+                "/public//secret",
+                "/public/;x/../secret",
+                "/public/%00",
+                "/public/.%2e;/secret",
+                "/public/%252e%252e/secret",
+                "/public/..%20/secret",
+                "/public/%EF%BC%8E%EF%BC%8E/secret",
+                "/public/..%5csecret",
+                "/public/%C0%AE%C0%AE/secret",
+            ):
                 self.assertIn(self.through(port, path)[0], (400, 403), f"{path} passed")
 
     def test_ordinary_file_names_pass_unchanged(self):
@@ -369,8 +483,15 @@ action.* = write
         self.check("web/exact/x", revision=exact.revision)
         name = "%E5%A0%B1%E5%91%8A" * 20 + ".pdf"  # Longer than the maximum resource name of a grant.
         for port in (self.nginx_port, self.haproxy_port):
-            for path in ("/files/My%20report%20(1).pdf", "/files/%C3%BC%c3%bc", "/files/a+b,c'd!.txt", "/files/100%25.pdf", "/files/" + name,
-                         "/exact/My%20report%20(1).pdf", "/exact/My%20report%20%281%29.pdf"):
+            for path in (
+                "/files/My%20report%20(1).pdf",
+                "/files/%C3%BC%c3%bc",
+                "/files/a+b,c'd!.txt",
+                "/files/100%25.pdf",
+                "/files/" + name,
+                "/exact/My%20report%20(1).pdf",
+                "/exact/My%20report%20%281%29.pdf",
+            ):
                 status, headers, body = self.through(port, path)
                 self.assertEqual(status, 200, f"{path}: {headers.get('X-Lapse-Reason')}")
                 self.assertEqual(json.loads(body)["path"], path)
@@ -398,7 +519,7 @@ action.* = write
     # --- Several agents
 
     def second_agent(self, name, point, *before, more=""):
-        port, = free_ports(1)
+        (port,) = free_ports(1)
         text = (self.dir / "agent.conf").read_text().replace("id = web1", f"id = {point}")
         for old in (self.http_port, self.authz_port, self.metrics_port):
             text = text.replace(f"127.0.0.1:{old}", f"127.0.0.1:{port if old == self.http_port else 0}")
@@ -430,7 +551,12 @@ action.* = write
 
     @unittest.skipUnless(os.geteuid() == 0, "machines with names of their own need root")
     def test_machines_that_share_a_configuration_register_separate_points(self):
-        agents = [self.second_agent(f"pod{i}", "pods-${hostname}", "unshare", "--uts", "sh", "-c", f'hostname pod{i}; exec "$@"', "sh") for i in range(2)]
+        agents = [
+            self.second_agent(
+                f"pod{i}", "pods-${hostname}", "unshare", "--uts", "sh", "-c", f'hostname pod{i}; exec "$@"', "sh"
+            )
+            for i in range(2)
+        ]
         time.sleep(2)  # Longer than an agent needs to detect that it was fenced.
         for agent, port in agents:
             self.assertIsNone(agent.process.poll(), agent.log()[-2000:])
@@ -439,7 +565,11 @@ action.* = write
     def test_a_resource_outside_the_scope_is_reported_as_out_of_scope(self):
         elsewhere = self.cluster.request_active(resource="db/prod/orders")
         response = self.check("db/prod/orders", revision=elsewhere.revision)
-        self.assertEqual((response["permit"], response["reason"]), (False, "OUT_OF_SCOPE"), "there is a grant, but the agent guards web/*")
+        self.assertEqual(
+            (response["permit"], response["reason"]),
+            (False, "OUT_OF_SCOPE"),
+            "there is a grant, but the agent guards web/*",
+        )
         self.assertIn("add it to point.scope", response["detail"])
 
     def test_a_client_is_identified_by_its_certificate(self):
@@ -539,10 +669,19 @@ action.* = write
         self.assertFalse(self.check("web/counted-by-grant")["permit"])
 
     def test_a_web_page_in_a_local_browser_cannot_consume_uses(self):
-        grant = self.grant("web/counted-page", max_uses=3)  # self.grant() consumes one use while it waits for the agent.
+        grant = self.grant(
+            "web/counted-page", max_uses=3
+        )  # self.grant() consumes one use while it waits for the agent.
         check_request = json.dumps({"subject": principal("dev1"), "resource": "web/counted-page", "action": "read"})
-        for headers in ({"Origin": "https://evil.example", "Sec-Fetch-Site": "cross-site", "Content-Type": "text/plain;charset=UTF-8"},
-                        {"Content-Type": "text/plain"}, {**JSON, "Host": "evil.example", "Origin": "http://evil.example"}):
+        for headers in (
+            {
+                "Origin": "https://evil.example",
+                "Sec-Fetch-Site": "cross-site",
+                "Content-Type": "text/plain;charset=UTF-8",
+            },
+            {"Content-Type": "text/plain"},
+            {**JSON, "Host": "evil.example", "Origin": "http://evil.example"},
+        ):
             self.assertIn(fetch(self.http_port, "/v1/check", headers, "POST", check_request)[0], (403, 415), headers)
         self.assertEqual(self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.uses, 1)
 
@@ -559,7 +698,10 @@ action.* = write
             self.assertEqual(self.through(self.nginx_port, "/x")[0], 200)
             self.write_agent_config(resource="web/reloaded/${path}", lease_ms=4000)
             self.agent.send(signal.SIGHUP)
-            eventually("the log names the setting that requires a restart", lambda: "settings=point.lease-ms" in self.agent.log())
+            eventually(
+                "the log names the setting that requires a restart",
+                lambda: "settings=point.lease-ms" in self.agent.log(),
+            )
         finally:
             self.write_agent_config()
             self.agent.send(signal.SIGHUP)
@@ -570,6 +712,7 @@ action.* = write
             for row in fetch(self.metrics_port, "/metrics")[2].splitlines():
                 if row.startswith(line + " "):
                     return float(row.split()[-1])
+
         before = value('lapse_guard_decisions_total{reason="NO_GRANT"}')
         self.check("web/nobody/has/this")
         self.assertEqual(value('lapse_guard_decisions_total{reason="NO_GRANT"}'), before + 1)
@@ -581,19 +724,36 @@ action.* = write
     def test_metrics_are_served_only_to_allowed_addresses(self):
         """Runs in a private network namespace with three addresses: the enforcement point, Prometheus and another host."""
         point, prometheus, other = "192.0.2.1", "192.0.2.10", "192.0.2.11"
-        begin = f"ip link set lo up && for a in {point} {prometheus} {other}; do ip addr add $a/32 dev lo; done && exec \"$@\""
+        begin = f'ip link set lo up && for a in {point} {prometheus} {other}; do ip addr add $a/32 dev lo; done && exec "$@"'
         inside = ["unshare", "--net", "sh", "-c", begin, "sh"]
         if subprocess.run([*inside, "true"], capture_output=True).returncode != 0:
             self.skipTest("networks can't be made here: run as root")
         config = self.dir / "elsewhere.conf"
-        config.write_text((self.dir / "agent.conf").read_text().replace(
-            f"listen = 127.0.0.1:{self.metrics_port}", f"listen = {point}:{self.metrics_port}\nallow = {prometheus}"))
+        config.write_text(
+            (self.dir / "agent.conf")
+            .read_text()
+            .replace(
+                f"listen = 127.0.0.1:{self.metrics_port}", f"listen = {point}:{self.metrics_port}\nallow = {prometheus}"
+            )
+        )
         agent = Process("elsewhere", self.dir, *inside, LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)
 
         def read(source):
-            return subprocess.run(["nsenter", f"--net=/proc/{agent.process.pid}/ns/net", "curl", "--silent", "--interface", source,
-                                   f"http://{point}:{self.metrics_port}/metrics"], capture_output=True, text=True).stdout
+            return subprocess.run(
+                [
+                    "nsenter",
+                    f"--net=/proc/{agent.process.pid}/ns/net",
+                    "curl",
+                    "--silent",
+                    "--interface",
+                    source,
+                    f"http://{point}:{self.metrics_port}/metrics",
+                ],
+                capture_output=True,
+                text=True,
+            ).stdout
+
         eventually("Prometheus reads them", lambda: "lapse_guard_ready 0" in read(prometheus))
         self.assertEqual(read(other), "")
 
@@ -606,10 +766,22 @@ action.* = write
         if not stubs.exists():
             stubs.mkdir()
             (stubs / "external_auth_check.proto").write_text(CHECK_PROTO)
-            assert protoc.main(["protoc", f"-I{stubs}", f"--python_out={stubs}", f"--grpc_python_out={stubs}", "external_auth_check.proto"]) == 0
+            assert (
+                protoc.main(
+                    [
+                        "protoc",
+                        f"-I{stubs}",
+                        f"--python_out={stubs}",
+                        f"--grpc_python_out={stubs}",
+                        "external_auth_check.proto",
+                    ]
+                )
+                == 0
+            )
             sys.path.insert(0, str(stubs))
         import external_auth_check_pb2 as messages
         import external_auth_check_pb2_grpc as services
+
         return messages, services
 
     def test_ext_authz_passes_until_the_grant_is_revoked(self):
@@ -619,9 +791,13 @@ action.* = write
         stub = services.AuthorizationStub(channel)
 
         def ask(path, **headers):
-            http_request = messages.HttpRequest(method="GET", path=path, host="web.example.org", headers=headers, size=-1, protocol="HTTP/2")
+            http_request = messages.HttpRequest(
+                method="GET", path=path, host="web.example.org", headers=headers, size=-1, protocol="HTTP/2"
+            )
             source = messages.Peer(address={"socket_address": {"address": "192.0.2.1", "port_value": 4711}})
-            return stub.Check(messages.CheckRequest(attributes={"source": source, "request": {"http": http_request}}), timeout=60)
+            return stub.Check(
+                messages.CheckRequest(attributes={"source": source, "request": {"http": http_request}}), timeout=60
+            )
 
         self.assertEqual(ask("/envoy").denied_response.status.code, 401)
         denied = ask("/envoy", **{"x-forwarded-user": "dev1"})

@@ -40,8 +40,17 @@ class Writers:
     def write(self, number):
         node = self.cluster.nodes[number % len(self.cluster.nodes)]
         while not self.stop.is_set():
-            asked = self.cluster.grants("dev1", "Request", node, subject=principal("dev1"), resource=f"db/prod/{number}", actions=["read"],
-                                        justification="look at order 4711", duration_ms=600_000, labels=LABELS)
+            asked = self.cluster.grants(
+                "dev1",
+                "Request",
+                node,
+                subject=principal("dev1"),
+                resource=f"db/prod/{number}",
+                actions=["read"],
+                justification="look at order 4711",
+                duration_ms=600_000,
+                labels=LABELS,
+            )
             self.acknowledged.append(asked.grant.id)
 
     def __enter__(self):
@@ -72,7 +81,9 @@ class Backup(unittest.TestCase):
 
     def backup(self, *args, node=None, code=0, **kwargs):
         node = node or self.cluster.nodes[0]
-        done = self.cluster.lapse("operator", "cluster", "backup", *args, "--endpoints", node.endpoint, code=code, **kwargs)
+        done = self.cluster.lapse(
+            "operator", "cluster", "backup", *args, "--endpoints", node.endpoint, code=code, **kwargs
+        )
         return done.stdout + done.stderr
 
     def test_writes_acknowledged_earlier_are_in_a_backup_taken_under_load_from_a_follower(self):
@@ -80,7 +91,9 @@ class Backup(unittest.TestCase):
         missing = [grant for grant in self.before if id_bytes(grant) not in content]
         self.assertEqual(missing, [])
         output = inspect(self.loaded)
-        self.assertGreaterEqual(int(output["grants"].split()[3]), len(self.before))  # The line reads "0 in force, N pending, ...".
+        self.assertGreaterEqual(
+            int(output["grants"].split()[3]), len(self.before)
+        )  # The line reads "0 in force, N pending, ...".
         self.assertEqual(stat.S_IMODE(self.loaded.stat().st_mode), 0o600)
 
     def test_its_content_matches_the_state_of_the_cluster(self):
@@ -88,7 +101,10 @@ class Backup(unittest.TestCase):
         state = self.cluster.assert_one_history()
         self.backup(path)
         output = inspect(path)
-        self.assertEqual((int(output["revision"]), output["digest"], output["cluster"]), (state.revision, state.digest, state.cluster))
+        self.assertEqual(
+            (int(output["revision"]), output["digest"], output["cluster"]),
+            (state.revision, state.digest, state.cluster),
+        )
         content = bytearray(path.read_bytes())
         content[len(content) // 2] ^= 1
         path.write_bytes(content)
@@ -99,7 +115,9 @@ class Backup(unittest.TestCase):
     def stuck(self, node):
         """Starts a client that has received part of a backup and is blocked writing it."""
         environment = {**self.cluster.environment("operator"), "LAPSE_ENDPOINTS": node.endpoint}
-        client = subprocess.Popen([LAPSE, "cluster", "backup", "-"], env=environment, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        client = subprocess.Popen(
+            [LAPSE, "cluster", "backup", "-"], env=environment, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
+        )
         self.addCleanup(client.stdout.close)
         self.assertTrue(client.stdout.read(1))
         return client
@@ -112,6 +130,7 @@ class Backup(unittest.TestCase):
                 self.cluster.stub("operator", "Cluster", node).Backup(messages("cluster").BackupRequest(), timeout=60)
             except grpc.RpcError as error:
                 return "already writing another backup" in error.details()
+
         client = self.stuck(node)
         eventually("a second one is refused", is_refused)
         # Another node can write a backup meanwhile, and this node serves all other calls.
@@ -126,6 +145,7 @@ class Backup(unittest.TestCase):
         def small_files():
             signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
             resource.setrlimit(resource.RLIMIT_FSIZE, (300_000, 300_000))
+
         node = self.cluster.nodes[2]
         known = node.metric(METRIC)
         output = self.backup(self.cluster.dir / "full.backup", node=node, code=1, preexec_fn=small_files)

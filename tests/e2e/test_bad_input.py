@@ -11,7 +11,22 @@ import ssl
 import subprocess
 import unittest
 
-from harness import DOMAIN, LAPSE, LAPSED, Cluster, Pki, eventually, grpc, generated, messages, principal, spiffe_id, refused, rounds, run
+from harness import (
+    DOMAIN,
+    LAPSE,
+    LAPSED,
+    Cluster,
+    Pki,
+    eventually,
+    grpc,
+    generated,
+    messages,
+    principal,
+    spiffe_id,
+    refused,
+    rounds,
+    run,
+)
 
 C = grpc.StatusCode
 
@@ -32,19 +47,32 @@ class BadCalls(unittest.TestCase):
             self.cluster.grants("auditor", "List", node, page_size=1)
 
     def ask(self, user="dev1", **changes):
-        fields = dict(subject=principal("dev1"), resource="db/x", actions=["read"], justification="why", duration_ms=60_000)
+        fields = dict(
+            subject=principal("dev1"), resource="db/x", actions=["read"], justification="why", duration_ms=60_000
+        )
         fields.update(changes)
         return self.cluster.grants(user, "Request", **fields)
 
     def test_each_field_of_a_request_is_checked_and_named(self):
         cases = [
-            (dict(subject="a b"), "subject"), (dict(subject="x" * 257), None),
-            (dict(resource=""), "resource"), (dict(resource="/abs"), "resource"), (dict(resource="a//b"), "resource"),
-            (dict(resource="a/../b"), "resource"), (dict(actions=[]), "action"), (dict(actions=["Bad Action"]), "action"),
-            (dict(actions=["a"] * 17), None), (dict(justification=""), "justification"), (dict(justification="x" * 1025), None),
-            (dict(duration_ms=0), "duration"), (dict(duration_ms=-5), "duration"), (dict(duration_ms=10**15), "duration"),
-            (dict(deadline_ms=5), None), (dict(request_id="x" * 65), None),
-            (dict(binding={"networks": ["10.0.0.0/33"]}), "network"), (dict(parent="nonsense"), None),
+            (dict(subject="a b"), "subject"),
+            (dict(subject="x" * 257), None),
+            (dict(resource=""), "resource"),
+            (dict(resource="/abs"), "resource"),
+            (dict(resource="a//b"), "resource"),
+            (dict(resource="a/../b"), "resource"),
+            (dict(actions=[]), "action"),
+            (dict(actions=["Bad Action"]), "action"),
+            (dict(actions=["a"] * 17), None),
+            (dict(justification=""), "justification"),
+            (dict(justification="x" * 1025), None),
+            (dict(duration_ms=0), "duration"),
+            (dict(duration_ms=-5), "duration"),
+            (dict(duration_ms=10**15), "duration"),
+            (dict(deadline_ms=5), None),
+            (dict(request_id="x" * 65), None),
+            (dict(binding={"networks": ["10.0.0.0/33"]}), "network"),
+            (dict(parent="nonsense"), None),
             (dict(justification="bell \x07"), None),
         ]
         for changes, word in cases:
@@ -60,36 +88,60 @@ class BadCalls(unittest.TestCase):
         pending = self.ask().grant.id
         active = self.cluster.request_active().id
         for user, method, fields in [
-            ("outsider", "Request", dict(subject="user:x", resource="a/b", actions=["read"], justification="j", duration_ms=1000)),
-            ("oncall", "Request", dict(subject="user:x", resource="a/b", actions=["read"], justification="j", duration_ms=1000)),
-            ("dev2", "Approve", dict(grant_id=pending)), ("dev1", "Approve", dict(grant_id=pending)),
-            ("dev2", "Revoke", dict(grant_id=active, reason="r")), ("dev2", "Complete", dict(grant_id=active)),
-            ("dev2", "Cancel", dict(grant_id=pending)), ("dev1", "Use", dict(grant_id=active)),
+            (
+                "outsider",
+                "Request",
+                dict(subject="user:x", resource="a/b", actions=["read"], justification="j", duration_ms=1000),
+            ),
+            (
+                "oncall",
+                "Request",
+                dict(subject="user:x", resource="a/b", actions=["read"], justification="j", duration_ms=1000),
+            ),
+            ("dev2", "Approve", dict(grant_id=pending)),
+            ("dev1", "Approve", dict(grant_id=pending)),
+            ("dev2", "Revoke", dict(grant_id=active, reason="r")),
+            ("dev2", "Complete", dict(grant_id=active)),
+            ("dev2", "Cancel", dict(grant_id=pending)),
+            ("dev1", "Use", dict(grant_id=active)),
         ]:
             with self.subTest(user=user, method=method):
                 with refused(self, C.PERMISSION_DENIED):
                     self.cluster.grants(user, method, **fields)
         with refused(self, C.PERMISSION_DENIED):
-            self.cluster.call("dev1", "Cluster", "SetRoles", binding={"member": principal("dev1"), "roles": ["operator"]})
+            self.cluster.call(
+                "dev1", "Cluster", "SetRoles", binding={"member": principal("dev1"), "roles": ["operator"]}
+            )
         with refused(self, C.PERMISSION_DENIED):
             self.cluster.call("dev1", "Cluster", "ListRoles")
         with refused(self, C.FAILED_PRECONDITION):
             self.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("operator"), "roles": []})
 
     def test_no_user_approves_their_own_access_under_any_name(self):
-        self.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["requester", "approver"]})
+        self.cluster.call(
+            "operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["requester", "approver"]}
+        )
         own = self.ask("dev2", subject=principal("dev2")).grant.id
         with refused(self, C.PERMISSION_DENIED):
             self.cluster.grants("dev2", "Approve", grant_id=own)
         alias = self.ask("dev1", subject="user:dev2").grant.id
         with refused(self, C.PERMISSION_DENIED):
             self.cluster.grants("dev2", "Approve", grant_id=alias)
-        self.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["requester"]})
+        self.cluster.call(
+            "operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["requester"]}
+        )
 
     def test_too_late_and_conflicting_calls(self):
         grant = self.cluster.request_active().id
         self.cluster.grants("operator", "Revoke", grant_id=grant, reason="first")
-        for user, method in [("operator", "Revoke"), ("oncall", "Approve"), ("oncall", "Deny"), ("dev1", "Complete"), ("dev1", "Cancel"), ("proxy1", "Use")]:
+        for user, method in [
+            ("operator", "Revoke"),
+            ("oncall", "Approve"),
+            ("oncall", "Deny"),
+            ("dev1", "Complete"),
+            ("dev1", "Cancel"),
+            ("proxy1", "Use"),
+        ]:
             with self.subTest(method=method):
                 with refused(self, C.FAILED_PRECONDITION, "REVOKED"):
                     self.cluster.grants(user, method, grant_id=grant)
@@ -125,7 +177,9 @@ class BadCalls(unittest.TestCase):
             if client == "foreign":
                 context.load_cert_chain(certificate, key)
             with self.subTest(client=client), self.assertRaises((ssl.SSLError, ConnectionError)):
-                with socket.create_connection(("127.0.0.1", port)) as tcp, context.wrap_socket(tcp, server_hostname="127.0.0.1") as tls:
+                with socket.create_connection(("127.0.0.1", port)) as tcp, context.wrap_socket(
+                    tcp, server_hostname="127.0.0.1"
+                ) as tls:
                     tls.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0")
                     while tls.recv(4096):
                         pass
@@ -135,12 +189,41 @@ class BadCalls(unittest.TestCase):
         node, pki = self.cluster.nodes[0], self.cluster.pki.dir
         run(LAPSE, "pki", "login-authority", "--domain", DOMAIN, "--dir", pki)
         run(LAPSE, "pki", "login-signer", "1", "--dir", pki)
-        (pki / "extensions").write_text("extendedKeyUsage=clientAuth\nsubjectAltName=URI:lapse:user:%2A\n"
-                                        "2.25.276240262015322445480800813079893595891.2=ASN1:GENERALIZEDTIME:20991231000000Z\n")
-        run("openssl", "req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/O=x", "-keyout", pki / "stolen.key",
-            "-out", pki / "stolen.csr")
-        run("openssl", "x509", "-req", "-in", pki / "stolen.csr", "-CA", pki / "login-signer-1.pem", "-CAkey", pki / "login-signer-1.key",
-            "-CAcreateserial", "-extfile", pki / "extensions", "-out", pki / "stolen.pem")
+        (pki / "extensions").write_text(
+            "extendedKeyUsage=clientAuth\nsubjectAltName=URI:lapse:user:%2A\n"
+            "2.25.276240262015322445480800813079893595891.2=ASN1:GENERALIZEDTIME:20991231000000Z\n"
+        )
+        run(
+            "openssl",
+            "req",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-subj",
+            "/O=x",
+            "-keyout",
+            pki / "stolen.key",
+            "-out",
+            pki / "stolen.csr",
+        )
+        run(
+            "openssl",
+            "x509",
+            "-req",
+            "-in",
+            pki / "stolen.csr",
+            "-CA",
+            pki / "login-signer-1.pem",
+            "-CAkey",
+            pki / "login-signer-1.key",
+            "-CAcreateserial",
+            "-extfile",
+            pki / "extensions",
+            "-out",
+            pki / "stolen.pem",
+        )
         (pki / "stolen.pem").write_text((pki / "stolen.pem").read_text() + (pki / "login-signer-1.pem").read_text())
         with open(pki / "ca.pem", "a") as ca_file:
             ca_file.write((pki / "login-ca.pem").read_text())
@@ -151,7 +234,11 @@ class BadCalls(unittest.TestCase):
         eventually("the node logs the rejected principal", lambda: '"principal":"lapse:user:%2A"' in node.log())
 
     def test_plain_text_garbage_does_not_crash_a_node(self):
-        for port in [self.cluster.nodes[0].client_port, self.cluster.nodes[0].peer_port, self.cluster.nodes[0].http_port]:
+        for port in [
+            self.cluster.nodes[0].client_port,
+            self.cluster.nodes[0].peer_port,
+            self.cluster.nodes[0].http_port,
+        ]:
             with socket.create_connection(("127.0.0.1", port)) as s:
                 s.sendall(os.urandom(2000))
                 s.settimeout(60)
@@ -169,12 +256,24 @@ class BadSetups(unittest.TestCase):
             shutil.copytree(cluster.nodes[0].dir, twin_dir)
             run(LAPSED, "confirm-move", "--data-dir", twin_dir)
             flags = [f for f in cluster.nodes[0].flags() if not f.startswith(("--data-dir", "--listen"))]
-            twin = subprocess.Popen([str(LAPSED), *flags, f"--data-dir={twin_dir}", "--listen-client=127.0.0.1:0",
-                                     "--listen-peer=127.0.0.1:0", "--listen-http=off"],
-                                    stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            twin = subprocess.Popen(
+                [
+                    str(LAPSED),
+                    *flags,
+                    f"--data-dir={twin_dir}",
+                    "--listen-client=127.0.0.1:0",
+                    "--listen-peer=127.0.0.1:0",
+                    "--listen-http=off",
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+            )
             try:
-                eventually("the others refuse the twin",
-                           lambda: any("another process is connected as node 1" in node.log() for node in cluster.nodes[1:]))
+                eventually(
+                    "the others refuse the twin",
+                    lambda: any("another process is connected as node 1" in node.log() for node in cluster.nodes[1:]),
+                )
                 grant = cluster.request_active()
                 cluster.grants("operator", "Revoke", grant_id=grant.id, reason="still serving")
             finally:
@@ -184,8 +283,14 @@ class BadSetups(unittest.TestCase):
 
     def test_a_data_directory_cannot_be_opened_twice(self):
         with Cluster(nodes=1) as cluster:
-            second = run(LAPSED, *[f for f in cluster.nodes[0].flags() if not f.startswith("--listen")],
-                         "--listen-client=127.0.0.1:0", "--listen-peer=127.0.0.1:0", "--listen-http=off", check=False)
+            second = run(
+                LAPSED,
+                *[f for f in cluster.nodes[0].flags() if not f.startswith("--listen")],
+                "--listen-client=127.0.0.1:0",
+                "--listen-peer=127.0.0.1:0",
+                "--listen-http=off",
+                check=False,
+            )
             self.assertNotEqual(second.returncode, 0)
             self.assertIn(str(cluster.nodes[0].dir), second.stderr)
 
@@ -203,11 +308,26 @@ class BadSetups(unittest.TestCase):
             shutil.rmtree(wrong.dir)
             shutil.move(str(wrong.dir) + ".aside", wrong.dir)
             wrong.start()
-            run(LAPSED, "init", "--cluster", "other", "--members", cluster.members, "--operator", spiffe_id("operator"),
-                "--node-id", victim.id, "--data-dir", victim.dir)
+            run(
+                LAPSED,
+                "init",
+                "--cluster",
+                "other",
+                "--members",
+                cluster.members,
+                "--operator",
+                spiffe_id("operator"),
+                "--node-id",
+                victim.id,
+                "--data-dir",
+                victim.dir,
+            )
             victim.start()
-            eventually("the other cluster's node is refused", lambda: "cluster" in victim.log() and any(
-                "cluster" in node.log() and "other-" in node.log() for node in cluster.nodes))
+            eventually(
+                "the other cluster's node is refused",
+                lambda: "cluster" in victim.log()
+                and any("cluster" in node.log() and "other-" in node.log() for node in cluster.nodes),
+            )
             grant = cluster.request_active()
             self.assertTrue(grant.id)
 
@@ -239,8 +359,12 @@ class BadSetups(unittest.TestCase):
     def test_wrong_configuration_is_refused_with_file_and_line(self):
         with Cluster(nodes=1, roles=False) as cluster:
             path = cluster.dir / "bad.conf"
-            for text, words in [("[node]\nid = x\n", ["bad.conf:2", "id"]), ("[node]\nidd = 1\n", ["bad.conf:2", "idd"]),
-                                ("[raft]\nheartbeat-ms = 9999999\n", ["bad.conf:2", "heartbeat-ms"]), ("[nope]\na = 1\n", ["bad.conf", "nope"])]:
+            for text, words in [
+                ("[node]\nid = x\n", ["bad.conf:2", "id"]),
+                ("[node]\nidd = 1\n", ["bad.conf:2", "idd"]),
+                ("[raft]\nheartbeat-ms = 9999999\n", ["bad.conf:2", "heartbeat-ms"]),
+                ("[nope]\na = 1\n", ["bad.conf", "nope"]),
+            ]:
                 path.write_text(text)
                 done = run(LAPSED, "--config", path, "--check-config", check=False)
                 with self.subTest(text=text):
@@ -275,8 +399,11 @@ class BadSetups(unittest.TestCase):
             context.load_cert_chain(certificate, key)
             context.set_alpn_protocols(["h2"])
             for _ in range(rounds(0, 400)):
-                self.enterContext(context.wrap_socket(socket.create_connection((node.host, node.client_port), 60),
-                                                      server_hostname=node.host))
+                self.enterContext(
+                    context.wrap_socket(
+                        socket.create_connection((node.host, node.client_port), 60), server_hostname=node.host
+                    )
+                )
             deny.write_text(f"{spiffe_id('proxy1')}\n")
             node.process.send_signal(signal.SIGHUP)
             with self.assertRaises(grpc.RpcError):

@@ -47,13 +47,17 @@ class Barrier(unittest.TestCase):
 
     def revoke(self, grant, wait="ENFORCED", node=None, timeout=30, request_id=None, user="operator", **fields):
         """Makes one revocation attempt, without retries."""
-        request = messages("grants").EndRequest(request_id=request_id or str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=WAIT[wait], **fields)
+        request = messages("grants").EndRequest(
+            request_id=request_id or str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=WAIT[wait], **fields
+        )
         return self.cluster.stub(user, "Grants", node).Revoke(request, timeout=timeout)
 
     def test_without_points_a_revocation_is_enforced_when_it_is_committed(self):
         response = self.revoke(self.cluster.request_active(resource="nobody/guards"))
         self.assertTrue(response.barrier.done)
-        self.assertEqual((response.barrier.id, response.barrier.points, response.barrier.grants), (response.revision, 0, 1))
+        self.assertEqual(
+            (response.barrier.id, response.barrier.points, response.barrier.grants), (response.revision, 0, 1)
+        )
 
     def test_operators_and_auditors_list_exposures_in_pages(self):
         cluster = self.cluster
@@ -69,8 +73,10 @@ class Barrier(unittest.TestCase):
             eventually("one exposure is resolved", lambda: len(self.exposures()) == 4)
             second = page("auditor", page_size=2, page_token=first.next_page_token)
             last = page("auditor", page_size=2, page_token=second.next_page_token)
-            self.assertEqual([[exposure.session.description for exposure in each.exposures] for each in (first, second, last)],
-                             [["pts/0", "pts/1"], ["pts/2", "pts/3"], ["pts/4"]])
+            self.assertEqual(
+                [[exposure.session.description for exposure in each.exposures] for each in (first, second, last)],
+                [["pts/0", "pts/1"], ["pts/2", "pts/3"], ["pts/4"]],
+            )
             self.assertEqual(last.next_page_token, "")
             for user in "dev1", "proxy1":
                 with self.assertRaises(grpc.RpcError) as denied:
@@ -83,8 +89,9 @@ class Barrier(unittest.TestCase):
 
     def test_G5_the_barrier_waits_for_each_point_and_holds_their_receipts(self):
         cluster = self.cluster
-        with Point(cluster, "edge-1", node=cluster.nodes[0]) as one, Point(cluster, "edge-2", node=cluster.nodes[1]) as two, \
-                Point(cluster, "elsewhere", scope=["web/*"], node=cluster.nodes[2]):
+        with Point(cluster, "edge-1", node=cluster.nodes[0]) as one, Point(
+            cluster, "edge-2", node=cluster.nodes[1]
+        ) as two, Point(cluster, "elsewhere", scope=["web/*"], node=cluster.nodes[2]):
             grant = cluster.request_active()
             for point in (one, two):
                 eventually("the point has the grant", lambda point=point: grant.id in point.grants)
@@ -112,7 +119,13 @@ class Barrier(unittest.TestCase):
             grant = cluster.request_active()
             eventually("the points have the grant", lambda: grant.id in one.grants and grant.id in mute.grants)
             request_id = str(uuid.uuid4())
-            with refused(self, grpc.StatusCode.DEADLINE_EXCEEDED, "PENDING: revoked at revision", "not confirmed by mute (until ", grant.id):
+            with refused(
+                self,
+                grpc.StatusCode.DEADLINE_EXCEEDED,
+                "PENDING: revoked at revision",
+                "not confirmed by mute (until ",
+                grant.id,
+            ):
                 self.revoke(grant, request_id=request_id, wait_ms=500)
             view = self.barrier_of(grant_id=grant.id)
             self.assertFalse(view.barrier.done)
@@ -130,7 +143,7 @@ class Barrier(unittest.TestCase):
             grant = self.cluster.request_active()
             eventually("the point has the grant", lambda: grant.id in quiet.grants)
             self.revoke(grant, "COMMITTED", user="oncall")
-            receipt, = self.barrier_of("oncall", grant_id=grant.id).receipts
+            (receipt,) = self.barrier_of("oncall", grant_id=grant.id).receipts
             self.assertEqual(receipt.level, WAITING)
             self.assertTrue(0 < receipt.left_ms < 62000, receipt.left_ms)
             quiet.goodbye()
@@ -145,11 +158,26 @@ class Barrier(unittest.TestCase):
                 with self.assertRaises(grpc.RpcError) as caught:
                     self.revoke(grant, request_id=request_id, timeout=0.4)
                 return "PENDING" in caught.exception.details()
-            eventually("the response beats the deadline; the margin is 20 ms, which a busy machine may miss", is_pending)
+
+            eventually(
+                "the response beats the deadline; the margin is 20 ms, which a busy machine may miss", is_pending
+            )
 
             def command_names_it():
-                output = self.cluster.said("operator", "revoke", grant.id, "--reason", "over", "--request-id", request_id, "--timeout", "1s", code=4)
+                output = self.cluster.said(
+                    "operator",
+                    "revoke",
+                    grant.id,
+                    "--reason",
+                    "over",
+                    "--request-id",
+                    request_id,
+                    "--timeout",
+                    "1s",
+                    code=4,
+                )
                 return "PENDING" in output and "quiet" in output
+
             eventually("the command also reports PENDING in time", command_names_it)
             quiet.goodbye()
 
@@ -171,7 +199,9 @@ class Barrier(unittest.TestCase):
 
     def test_G5_a_point_that_cannot_terminate_sessions_is_named_and_prevents_success(self):
         """The test has its own scope, because a check-only point affects the grants in its scope for an hour after it has left."""
-        with Point(self.cluster, "checks", ["checked/*"], ends="NOTHING") as checks, Point(self.cluster, "ends", ["checked/*"], ends="SESSIONS"):
+        with Point(self.cluster, "checks", ["checked/*"], ends="NOTHING") as checks, Point(
+            self.cluster, "ends", ["checked/*"], ends="SESSIONS"
+        ):
             grant = self.cluster.request_active(resource="checked/x")
             eventually("the point has the grant", lambda: grant.id in checks.grants)
             code, output = self.revoked(grant)
@@ -221,7 +251,10 @@ class Barrier(unittest.TestCase):
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "operators and auditors"):
             self.points("dev1")
         self.revoke(grant)
-        self.assertTrue(self.barrier_of("dev1", grant_id=grant.id).barrier.done, "a requester can read the barrier of their own grant")
+        self.assertTrue(
+            self.barrier_of("dev1", grant_id=grant.id).barrier.done,
+            "a requester can read the barrier of their own grant",
+        )
         with refused(self, grpc.StatusCode.NOT_FOUND):
             self.barrier_of("dev2", grant_id=grant.id)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION):
@@ -280,13 +313,17 @@ class Barrier(unittest.TestCase):
                 for message in self.follow(revoke=end):
                     messages_seen.append(message)
                     if message.committed:
-                        eventually("the point has received the revocation", lambda: stuck.seen >= message.barrier.revision)
+                        eventually(
+                            "the point has received the revocation", lambda: stuck.seen >= message.barrier.revision
+                        )
                         session = stuck.fail(grant, "pts/3 does not end")
                         stuck.enforces = True
                     stuck.acknowledge()
             last = messages_seen[-1]
             self.assertTrue(last.last and last.barrier.failed == 1)
-            self.assertEqual([(r.point, r.level, r.reason) for r in last.receipts], [("stuck", FAILED, "pts/3 does not end")])
+            self.assertEqual(
+                [(r.point, r.level, r.reason) for r in last.receipts], [("stuck", FAILED, "pts/3 does not end")]
+            )
             with refused(self, grpc.StatusCode.ABORTED, "FAILED: stuck"):
                 self.cluster.stub("operator", "Grants").Revoke(end, timeout=30)
             modest = messages("grants").EndRequest()
@@ -297,7 +334,10 @@ class Barrier(unittest.TestCase):
             stuck.terminate(session)
             eventually("the termination is committed", stuck.is_reported)
             barrier = self.cluster.stub("operator", "Grants").Revoke(end, timeout=30).barrier
-            self.assertEqual((barrier.first_outcome, barrier.outcome), (messages("grant").OUTCOME_FAILED, messages("grant").OUTCOME_ENFORCED))
+            self.assertEqual(
+                (barrier.first_outcome, barrier.outcome),
+                (messages("grant").OUTCOME_FAILED, messages("grant").OUTCOME_ENFORCED),
+            )
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "either revoke or bulk_revoke"):
             list(self.follow())
 
@@ -326,7 +366,9 @@ class Barrier(unittest.TestCase):
         eventually(f"{n} calls wait at node {node.id}", lambda: node.metric("lapse_barrier_waits") == n)
 
     def begin(self, grant, node, request_id):
-        end = messages("grants").EndRequest(request_id=request_id, grant_id=grant.id, reason="over", wait=WAIT["ENFORCED"])
+        end = messages("grants").EndRequest(
+            request_id=request_id, grant_id=grant.id, reason="over", wait=WAIT["ENFORCED"]
+        )
         return self.cluster.stub("operator", "Grants", node).Revoke.future(end, timeout=60)
 
     def test_waits_are_released_on_cancellation_and_resume_elsewhere_when_a_node_stops(self):
@@ -344,7 +386,10 @@ class Barrier(unittest.TestCase):
             self.waits(node, 3)
             gone.cancel()
             self.waits(node, 2)
-            eventually("the metrics show the open barrier", lambda: node.metric("lapse_barriers_open") == 1 and node.metric("lapse_barrier_oldest_seconds") > 0)
+            eventually(
+                "the metrics show the open barrier",
+                lambda: node.metric("lapse_barriers_open") == 1 and node.metric("lapse_barrier_oldest_seconds") > 0,
+            )
             self.assertEqual(node.kill(signal.SIGTERM), 0, node.log()[-3000:])
             with refused(self, grpc.StatusCode.UNAVAILABLE, "lapse barrier"):
                 stays.result()
@@ -358,7 +403,9 @@ class Barrier(unittest.TestCase):
             mute.acknowledges = True
             mute.acknowledge()
             self.assertEqual(again.result().barrier.enforced, 1)
-            self.assertGreater(other.metric("lapse_enforcement_seconds_sum"), 0, "the metric must include the wait for the point")
+            self.assertGreater(
+                other.metric("lapse_enforcement_seconds_sum"), 0, "the metric must include the wait for the point"
+            )
             mute.goodbye()
             eventually("the point has deregistered", lambda: "mute" not in [p.id for p in self.points("operator")])
 
@@ -371,14 +418,22 @@ class Barrier(unittest.TestCase):
 
     def test_a_role_of_an_enforcer_has_a_scope(self):
         cluster = self.cluster
-        cluster.call("operator", "Cluster", "SetRoles",
-                     binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["web/*", "db/prod/*", "web/*"]})
+        cluster.call(
+            "operator",
+            "Cluster",
+            "SetRoles",
+            binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["web/*", "db/prod/*", "web/*"]},
+        )
         bindings = {b.member: b for b in cluster.call("operator", "Cluster", "ListRoles").bindings}
         self.assertEqual(list(bindings[principal("outsider")].scope), ["db/prod/*", "web/*"])
         self.assertEqual(list(bindings[principal("proxy1")].scope), [])
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "resource"):
-            cluster.call("operator", "Cluster", "SetRoles",
-                         binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["a b"]})
+            cluster.call(
+                "operator",
+                "Cluster",
+                "SetRoles",
+                binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["a b"]},
+            )
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider")})
 
 

@@ -24,7 +24,17 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "servers"))
 
 import documents  # noqa: E402
 import postgres  # noqa: E402
-from harness import BUILD, Cluster, ROOT, eventually, load_tests, long_run_only, messages, rounds, run  # noqa: E402, F401
+from harness import (
+    BUILD,
+    Cluster,
+    ROOT,
+    eventually,
+    load_tests,
+    long_run_only,
+    messages,
+    rounds,
+    run,
+)  # noqa: E402, F401
 
 BENCH = BUILD / "bench" / "lapse-bench"
 USAGE = 64
@@ -34,15 +44,24 @@ STAGES = ["committed", "subscriber", "permit", "enforced"]
 SCENARIOS = {
     "revocation": (["first", "median", "last"], []),
     "fanout": (["last"], ["connection_bytes"]),
-    "expiry": (["single_lateness", "single_lateness_least", "burst_lateness", "writes_before", "writes_during"], ["burst_took", "elections", "loop_max"]),
+    "expiry": (
+        ["single_lateness", "single_lateness_least", "burst_lateness", "writes_before", "writes_during"],
+        ["burst_took", "elections", "loop_max"],
+    ),
     "failover": (["gap", *STAGES], ["needless_elections", "expired_leases"]),
     "overrun": (["outlived", "last_permit"], ["permits_after_deadline", "permit_checks"]),
     "throughput": ([], ["acknowledged_per_s", "cpu_per_write"]),
     "memory": ([], ["resident", "per_item", "accounted_per_item"]),
     "restart": (["ready", "caught_up"], []),
     "check": ([], ["calm_check_p50", "calm_check_p99", "storm_checks_per_s"]),
-    "agent": (["proxy", "direct", "bare", *(["last_byte", "enforced"] if os.geteuid() == 0 else [])], ["proxy_per_s", "direct_per_s"]),
-    "database": (["closed_1", "enforced_1", "closed_8", "after_8"], ["prepared_16_direct_per_s", "prepared_16_proxy_ratio", "prepared_16_logged_ratio"]),
+    "agent": (
+        ["proxy", "direct", "bare", *(["last_byte", "enforced"] if os.geteuid() == 0 else [])],
+        ["proxy_per_s", "direct_per_s"],
+    ),
+    "database": (
+        ["closed_1", "enforced_1", "closed_8", "after_8"],
+        ["prepared_16_direct_per_s", "prepared_16_proxy_ratio", "prepared_16_logged_ratio"],
+    ),
     "points": (["ack"], ["registered_after", "rest_cpu", "revoke_cpu", "moved_after", "denied"]),
     "floor": (["sync", "round_trip"], []),
 }
@@ -53,7 +72,7 @@ PERCENTILES = ["min", "p50", "p90", "p95", "p99", "p999", "max"]
 def known_scenarios():
     """Returns the scenarios that this build supports."""
     output = subprocess.run([BENCH, "--help"], capture_output=True, text=True, check=True).stdout
-    listed = output[output.index("Scenarios:"):output.index("Flags of scenarios:")].splitlines()[1:]
+    listed = output[output.index("Scenarios:") : output.index("Flags of scenarios:")].splitlines()[1:]
     return [line.split()[0] for line in listed if line.startswith("  ") and line[2] != " "]
 
 
@@ -82,17 +101,39 @@ class BenchTest(unittest.TestCase):
 
     def bench(self, *args, code=0, env=None):
         """Runs lapse-bench to completion. Its exit code must be `code`."""
-        done = subprocess.run([BENCH, *map(str, args)], capture_output=True, text=True, stdin=subprocess.DEVNULL, env=env or self.env)
+        done = subprocess.run(
+            [BENCH, *map(str, args)], capture_output=True, text=True, stdin=subprocess.DEVNULL, env=env or self.env
+        )
         self.assertEqual(done.returncode, code, f"lapse-bench {args}:\n{done.stdout}{done.stderr}")
-        self.assertEqual([path.name for path in pathlib.Path(self.dir.name).iterdir() if path != self.report_path], [], "the benchmark left files behind")
+        self.assertEqual(
+            [path.name for path in pathlib.Path(self.dir.name).iterdir() if path != self.report_path],
+            [],
+            "the benchmark left files behind",
+        )
         return done
 
     def report(self):
         """Returns the JSON report, after validating it against docs/reference/benchmark-reports.md."""
         report = json.loads(self.report_path.read_text())
         self.assertEqual(report["schema"], "lapse-bench/1")
-        self.assertEqual(set(report), {"schema", "scenario", "time", "benchmark", "system", "machine", "settings", "partial", "samples", "values",
-                                       "parts", "series", "notes"})
+        self.assertEqual(
+            set(report),
+            {
+                "schema",
+                "scenario",
+                "time",
+                "benchmark",
+                "system",
+                "machine",
+                "settings",
+                "partial",
+                "samples",
+                "values",
+                "parts",
+                "series",
+                "notes",
+            },
+        )
         self.assertEqual(set(report["machine"]), {"cores", "processor", "kernel", "memory_bytes", "file_system"})
         if report["system"] is not None:
             self.assertEqual(set(report["system"]), {"name", "version", "tuning", "flags", "nodes"})
@@ -133,7 +174,9 @@ class BenchTest(unittest.TestCase):
 
     def check_scenario(self, scenario):
         self.assertIn(scenario, known_scenarios())
-        if scenario == "database" and not (postgres.programs() and shutil.which("pgbouncer", path=f"{os.environ['PATH']}:/usr/sbin")):
+        if scenario == "database" and not (
+            postgres.programs() and shutil.which("pgbouncer", path=f"{os.environ['PATH']}:/usr/sbin")
+        ):
             self.skipTest("install postgresql and pgbouncer")
         samples, values = SCENARIOS[scenario]
         report = self.measure(scenario)
@@ -141,9 +184,12 @@ class BenchTest(unittest.TestCase):
             self.assertGreater(report["samples"][name]["n"], 0, name)
         for name in values:
             self.assertIn(name, report["values"])
-        {"overrun": self.no_permit_outlives_its_deadline_when_the_leader_dies, "memory": self.the_schema_is_documented,
-         "revocation": self.check_latency_breakdown,
-         "failover": self.check_leader_killed}.get(scenario, lambda report: None)(report)
+        {
+            "overrun": self.no_permit_outlives_its_deadline_when_the_leader_dies,
+            "memory": self.the_schema_is_documented,
+            "revocation": self.check_latency_breakdown,
+            "failover": self.check_leader_killed,
+        }.get(scenario, lambda report: None)(report)
 
     def no_permit_outlives_its_deadline_when_the_leader_dies(self, report):
         self.assertEqual(report["values"]["permits_after_deadline"]["value"], 0)
@@ -170,7 +216,10 @@ class BenchTest(unittest.TestCase):
             self.assertEqual(samples[stage]["n"], 1, stage)
             self.assertEqual(samples[f"{stage}_after"]["n"], settings["rate"] * settings["seconds"], stage)
             self.assertGreaterEqual(samples[f"{stage}_after"]["max"], samples[stage]["max"], stage)
-            self.assertEqual([what for _, what in report["series"][stage]["moments"]], [fault] + ["new leader observed"] * fault.startswith("leader"))
+            self.assertEqual(
+                [what for _, what in report["series"][stage]["moments"]],
+                [fault] + ["new leader observed"] * fault.startswith("leader"),
+            )
         self.assertLessEqual(samples["permit"]["max"], samples["enforced"]["max"])
         self.assertLessEqual(samples["gap"]["max"], samples["committed_after"]["max"])
         self.assertEqual((values["incomplete"], values["permits_after_enforced"]), (0, 0))
@@ -197,7 +246,12 @@ class BenchTest(unittest.TestCase):
         return result, [re.findall(r"<td[^>]*>(.*?)</td>", row) for row in re.findall(r"<tr>.*?</tr>", page)]
 
     def test_report_measures_every_fault_and_shows_the_same_figures_as_its_json(self):
-        can_partition = subprocess.run(["unshare", "--net", "ip", "link", "add", "br0", "type", "bridge"], capture_output=True).returncode == 0
+        can_partition = (
+            subprocess.run(
+                ["unshare", "--net", "ip", "link", "add", "br0", "type", "bridge"], capture_output=True
+            ).returncode
+            == 0
+        )
         verbs = ["frozen", "partitioned", "killed"] if can_partition else ["frozen", "killed"]
         faults = ["no fault"] + [f"{victim} {verb}" for verb in verbs for victim in ("follower", "leader")]
         directory = pathlib.Path(self.dir.name)
@@ -228,12 +282,18 @@ class BenchTest(unittest.TestCase):
 
     def test_a_partition_without_privileges_is_rejected(self):
         unprivileged = ["setpriv", "--bounding-set=-sys_admin"] if os.geteuid() == 0 else []
-        done = subprocess.run([*unprivileged, BENCH, "failover", "--fault", "partition"], capture_output=True, text=True, env=self.env)
+        done = subprocess.run(
+            [*unprivileged, BENCH, "failover", "--fault", "partition"], capture_output=True, text=True, env=self.env
+        )
         self.assertEqual(done.returncode, USAGE, done.stderr)
         self.assertIn("--fault freeze", done.stderr)
 
     def test_each_installed_peer_is_measured_by_the_same_scenario(self):
-        here = [line.split()[0] for line in self.bench("--list").stdout.splitlines() if line.split()[1].startswith("installed")]
+        here = [
+            line.split()[0]
+            for line in self.bench("--list").stdout.splitlines()
+            if line.split()[1].startswith("installed")
+        ]
         self.assertIn("lapse", here)
         for system in [name for name in here[1:] if name != "vault"]:
             with self.subTest(system):
@@ -243,6 +303,7 @@ class BenchTest(unittest.TestCase):
                 print(f"{system}: ok", flush=True)
 
     if shutil.which("vault"):  # Debian has no package of Vault, so the test does not count as skipped without it.
+
         def test_vault_revokes_leases_after_its_leader_is_killed(self):
             report = self.measure("failover", "--system", "vault", "--tuning", "tuned", "--rounds", 2)
             self.assertEqual(set(report["series"]), {"committed"})
@@ -252,12 +313,14 @@ class BenchTest(unittest.TestCase):
     def live(self, cluster):
         """Returns the grants that are pending, approved or active."""
         grant = messages("grant")
-        return cluster.grants("operator", "List", filter={"states": [grant.PENDING, grant.APPROVED, grant.ACTIVE]}).grants
+        return cluster.grants(
+            "operator", "List", filter={"states": [grant.PENDING, grant.APPROVED, grant.ACTIVE]}
+        ).grants
 
     def test_a_running_cluster_is_measured_without_real_access_and_is_cleaned_up(self):
         with Cluster() as cluster:
             place = ["--endpoints", ",".join(node.endpoint for node in cluster.nodes), "--credentials", cluster.pki.dir]
-            for scenario in ["revocation", "expiry", "agent", "fanout", "throughput", "points"][:rounds(3, 6)]:
+            for scenario in ["revocation", "expiry", "agent", "fanout", "throughput", "points"][: rounds(3, 6)]:
                 with self.subTest(scenario):
                     self.measure(scenario, *place)
                     self.assertEqual(len(self.live(cluster)), 0)
@@ -265,8 +328,14 @@ class BenchTest(unittest.TestCase):
             cluster.assert_one_history()
 
             for sent in signal.SIGINT, signal.SIGHUP, signal.SIGKILL:
-                process = subprocess.Popen([BENCH, "revocation", "--writes", "1000", "--rate", "20", *map(str, place)], env=self.env, stdin=subprocess.DEVNULL,
-                                           stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+                process = subprocess.Popen(
+                    [BENCH, "revocation", "--writes", "1000", "--rate", "20", *map(str, place)],
+                    env=self.env,
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.DEVNULL,
+                    stderr=subprocess.PIPE,
+                    text=True,
+                )
                 grants = eventually("the benchmark creates grants", lambda: self.live(cluster))
                 for grant in grants:
                     self.assertTrue(grant.resource.startswith("lapse-bench/"), grant.resource)
@@ -290,8 +359,20 @@ class BenchTest(unittest.TestCase):
 
     def begin_on(self, cluster, *args):
         """Starts a run against the cluster, and returns the process once it is measuring."""
-        process = subprocess.Popen([BENCH, *map(str, args), "--json", self.report_path, *map(str, self.connection_flags(cluster, cluster.nodes))], env=self.env,
-                                   stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        process = subprocess.Popen(
+            [
+                BENCH,
+                *map(str, args),
+                "--json",
+                self.report_path,
+                *map(str, self.connection_flags(cluster, cluster.nodes)),
+            ],
+            env=self.env,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
         self.addCleanup(lambda: process.poll() is None and process.kill())
         begun = "revoking items" if args[0] == "revocation" else "from now on"
         while begun not in (line := process.stderr.readline()):
@@ -315,15 +396,24 @@ class BenchTest(unittest.TestCase):
         return report
 
     def test_the_documented_commands_measure_a_running_cluster(self):
-        setup, teardown = (documents.block("docs/guides/benchmark.md", f"lapse-bench {step}", heading="## Measure a running cluster") for step in ("setup", "teardown"))
+        setup, teardown = (
+            documents.block("docs/guides/benchmark.md", f"lapse-bench {step}", heading="## Measure a running cluster")
+            for step in ("setup", "teardown")
+        )
         with Cluster(starter=True) as cluster:
             endpoints = ",".join(node.endpoint for node in cluster.nodes)
-            setup, teardown = (re.sub(r"--endpoints \S+", f"--endpoints {endpoints}", text) for text in (setup, teardown))
+            setup, teardown = (
+                re.sub(r"--endpoints \S+", f"--endpoints {endpoints}", text) for text in (setup, teardown)
+            )
             directory = cluster.pki.dir.parent
             env = {**self.env, "PATH": f"{BENCH.parent}:{os.environ['PATH']}"}
 
             def state():
-                return cluster.said("operator", "cluster", "roles", "list"), cluster.said("operator", "policy", "list", "--output", "id"), sorted(os.listdir(cluster.pki.dir))
+                return (
+                    cluster.said("operator", "cluster", "roles", "list"),
+                    cluster.said("operator", "policy", "list", "--output", "id"),
+                    sorted(os.listdir(cluster.pki.dir)),
+                )
 
             before = state()
             output = run("bash", "-euc", setup, cwd=directory, env=env).stdout
@@ -347,13 +437,18 @@ class BenchTest(unittest.TestCase):
             for directory in cluster.pki.dir, copy:
                 files = sorted(os.listdir(directory))
                 for command in ["teardown"], ["setup", "--pki", cluster.pki.dir]:
-                    self.assertIn("a separate directory", self.bench(*command, *endpoints, "--credentials", directory, code=1).stderr)
+                    self.assertIn(
+                        "a separate directory",
+                        self.bench(*command, *endpoints, "--credentials", directory, code=1).stderr,
+                    )
                 self.assertEqual(sorted(os.listdir(directory)), files)
             self.assertEqual(cluster.said("operator", "cluster", "roles", "list"), roles)
 
     def test_in_a_running_cluster_the_death_of_the_leader_is_measured(self):
         with Cluster() as cluster:
-            report = self.while_the_leader_dies(cluster, "failover", "--rate", "20", "--duration", "6s", *self.metrics_of(cluster))
+            report = self.while_the_leader_dies(
+                cluster, "failover", "--rate", "20", "--duration", "6s", *self.metrics_of(cluster)
+            )
             for stage in STAGES:
                 self.assertEqual(report["samples"][stage]["n"], 120, stage)
             self.assertGreaterEqual(report["values"]["leader_changes"]["value"], 1)
@@ -363,13 +458,21 @@ class BenchTest(unittest.TestCase):
 
     def test_in_a_running_cluster_revocations_continue_when_the_leader_dies(self):
         with Cluster() as cluster:
-            for flags in [["--rate", "50", "--writes", "300"], ["--writes", "700"]][:rounds(1, 2)]:
+            for flags in [["--rate", "50", "--writes", "300"], ["--writes", "700"]][: rounds(1, 2)]:
                 with self.subTest(flags):
                     report = self.while_the_leader_dies(cluster, "revocation", *flags, *self.metrics_of(cluster))
                     self.assertEqual(report["samples"]["ack"]["n"], int(flags[-1]))
-                    self.assertEqual(report["samples"]["last"]["n"], int(flags[-1]), "watchers of the dead node must resume at another node")
+                    self.assertEqual(
+                        report["samples"]["last"]["n"],
+                        int(flags[-1]),
+                        "watchers of the dead node must resume at another node",
+                    )
                     self.assertIn("was restarted", " ".join(report["notes"]))
-                    self.assertLess(report["parts"]["consensus"]["n"], 2 * int(flags[-1]), "writes from before this run were counted")
+                    self.assertLess(
+                        report["parts"]["consensus"]["n"],
+                        2 * int(flags[-1]),
+                        "writes from before this run were counted",
+                    )
             cluster.assert_one_history()
 
     def test_its_grants_are_revoked_even_if_the_leader_dies_during_an_interrupt(self):
@@ -403,6 +506,7 @@ class BenchTest(unittest.TestCase):
 
     def test_a_leader_is_found_whatever_its_id_is(self):
         with Cluster() as cluster:
+
             def leads():
                 if cluster.leader() is not cluster.nodes[2]:
                     cluster.said("operator", "cluster", "transfer", "3")
@@ -475,10 +579,19 @@ class BenchTest(unittest.TestCase):
     def test_missing_programs_are_named(self):
         done = self.bench("memory", "--brief", "--program", "/nowhere/lapsed", code=1)
         self.assertIn("/nowhere/lapsed", done.stderr)
-        listed = {line.split()[0]: line for line in self.bench("--list", env={**self.env, "PATH": ""}).stdout.splitlines()}
+        listed = {
+            line.split()[0]: line for line in self.bench("--list", env={**self.env, "PATH": ""}).stdout.splitlines()
+        }
         missing = [name for name, line in listed.items() if "not installed" in line]
         for system in missing:
-            done = self.bench("failover" if system == "vault" else "memory", "--brief", "--system", system, code=1, env={**self.env, "PATH": ""})
+            done = self.bench(
+                "failover" if system == "vault" else "memory",
+                "--brief",
+                "--system",
+                system,
+                code=1,
+                env={**self.env, "PATH": ""},
+            )
             self.assertIn(f"{system} is not installed: install", done.stderr)
 
     def test_a_report_that_can_not_be_written_is_an_error(self):
@@ -490,8 +603,14 @@ class BenchTest(unittest.TestCase):
 
     def start(self, *args, stderr=subprocess.PIPE):
         """Starts a run, and returns the process and the pids of its nodes once it is measuring."""
-        process = subprocess.Popen([BENCH, *map(str, args), "--json", self.report_path], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                   stderr=stderr, text=True, env=self.env)
+        process = subprocess.Popen(
+            [BENCH, *map(str, args), "--json", self.report_path],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=stderr,
+            text=True,
+            env=self.env,
+        )
         self.addCleanup(lambda: process.poll() is None and process.kill())
         nodes = eventually("three nodes run", lambda: self.nodes_of(process))
         eventually("connections to every node", lambda: all(self.is_connected(process.pid, node) for node in nodes))
@@ -499,7 +618,11 @@ class BenchTest(unittest.TestCase):
 
     @staticmethod
     def nodes_of(process):
-        nodes = [child for child in children(process.pid) if b"--node-id=" in b" ".join(command_of(child)) and b"init" not in command_of(child)]
+        nodes = [
+            child
+            for child in children(process.pid)
+            if b"--node-id=" in b" ".join(command_of(child)) and b"init" not in command_of(child)
+        ]
         return nodes if len(nodes) == 3 else None
 
     @staticmethod
@@ -580,7 +703,9 @@ class BenchTest(unittest.TestCase):
     # --- Documentation
 
     def the_schema_is_documented(self, report):
-        page, guide = ((ROOT / name).read_text() for name in ("docs/reference/benchmark-reports.md", "docs/guides/benchmark.md"))
+        page, guide = (
+            (ROOT / name).read_text() for name in ("docs/reference/benchmark-reports.md", "docs/guides/benchmark.md")
+        )
         self.assertIn("lapse-bench/1", page)
         for key in [*report, *PERCENTILES, "distribution", "points", "moments"]:
             self.assertIn(key, page)

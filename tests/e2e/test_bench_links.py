@@ -39,8 +39,13 @@ class Nats(unittest.TestCase):
 
     def start(self, scenario, *flags):
         command = [BENCH, scenario, "--system", self.system, "--json", self.json, *flags]
-        return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
-                                env={**os.environ, "TMPDIR": str(self.dir)})
+        return subprocess.Popen(
+            command,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            env={**os.environ, "TMPDIR": str(self.dir)},
+        )
 
     def measure(self, scenario, *flags):
         process = self.start(scenario, "--brief", *flags)
@@ -60,7 +65,9 @@ class Nats(unittest.TestCase):
     def test_writes_continue_when_the_leader_dies(self):
         report = self.measure("failover")
         self.assertGreater(report["samples"]["gap"]["n"], 0)
-        self.assertEqual(report["values"]["incomplete"]["value"], 0, "the dead node's subscriber resumes at another node")
+        self.assertEqual(
+            report["values"]["incomplete"]["value"], 0, "the dead node's subscriber resumes at another node"
+        )
 
     def test_a_node_failure_produces_a_partial_report(self):
         process = self.start("revocation", "--writes", "1000", "--rate", "50")
@@ -85,8 +92,9 @@ class Nats(unittest.TestCase):
             probe.bind(("127.0.0.1", 0))
             port = probe.getsockname()[1]
         program = shutil.which("nats-server", path=os.environ["PATH"] + ":/usr/sbin")
-        server = subprocess.Popen([program, "-js", "-a", "127.0.0.1", "-p", str(port), "-sd", self.dir / "js"],
-                                  stderr=subprocess.DEVNULL)
+        server = subprocess.Popen(
+            [program, "-js", "-a", "127.0.0.1", "-p", str(port), "-sd", self.dir / "js"], stderr=subprocess.DEVNULL
+        )
         self.addCleanup(server.wait)
         self.addCleanup(server.kill)
         report = self.measure("revocation", "--endpoints", f"127.0.0.1:{port}")

@@ -47,11 +47,20 @@ sys.exit(does.get("code", 0))
 
 def report_of(scenario, system=None, tuning="default", partial=None, values=None, **samples):
     """Returns a report in lapse-bench's format. `samples` maps names to milliseconds."""
-    return {"schema": "lapse-bench/1", "scenario": scenario, "partial": partial, "machine": {"cores": 2}, "notes": [],
-            "system": system and {"name": system, "version": "1.0", "tuning": tuning, "flags": "--well", "nodes": 3},
-            "values": {name: {"value": value} for name, value in (values or {}).items()}, "series": {},
-            "samples": {name: {"n": 9, "p50": ms, "p99": ms, "max": ms, "distribution": [[50, ms], [100, ms]]}
-                        for name, ms in samples.items()}}
+    return {
+        "schema": "lapse-bench/1",
+        "scenario": scenario,
+        "partial": partial,
+        "machine": {"cores": 2},
+        "notes": [],
+        "system": system and {"name": system, "version": "1.0", "tuning": tuning, "flags": "--well", "nodes": 3},
+        "values": {name: {"value": value} for name, value in (values or {}).items()},
+        "series": {},
+        "samples": {
+            name: {"n": 9, "p50": ms, "p99": ms, "max": ms, "distribution": [[50, ms], [100, ms]]}
+            for name, ms in samples.items()
+        },
+    }
 
 
 class Session:
@@ -59,15 +68,30 @@ class Session:
 
     def __init__(self, directory, rounds=1):
         self.dir = pathlib.Path(directory)
-        self.session = {"schema": "lapse-bench-session/1", "started": "2026-01-01T00:00:00+00:00", "brief": False,
-                        "rounds": rounds, "runs": [], "systems": [{"name": "lapse", "here": True, "package": None}]}
+        self.session = {
+            "schema": "lapse-bench-session/1",
+            "started": "2026-01-01T00:00:00+00:00",
+            "brief": False,
+            "rounds": rounds,
+            "runs": [],
+            "systems": [{"name": "lapse", "here": True, "package": None}],
+        }
 
     def add(self, run, report=None, system=None, tuning="default", number=1, state="done", **more):
         file = f"{number}-{run}-{system}-{tuning}.json"
         if report is not None:
             (self.dir / file).write_text(json.dumps(report))
-        self.session["runs"].append({"id": run, "system": system, "tuning": tuning if system else None, "round": number,
-                                     "file": file, "state": state, **more})
+        self.session["runs"].append(
+            {
+                "id": run,
+                "system": system,
+                "tuning": tuning if system else None,
+                "round": number,
+                "file": file,
+                "state": state,
+                **more,
+            }
+        )
 
     def revocation(self, system, ms, number=1, tuning="default", **more):
         self.add("revocation-3", report_of("revocation", system, tuning, last=ms, **more), system, tuning, number)
@@ -98,7 +122,9 @@ class Comparison(unittest.TestCase):
         report, text = session.compare()
         row = row_of(report, "last of 3 watchers, p50")
         self.assertEqual(row["figures"]["lapse"]["median"], 10)
-        self.assertEqual(row["ratio_to_best_peer"], 0.25)  # The ratios are 1/4 and 10/40. Comparing medians would give 10/22.
+        self.assertEqual(
+            row["ratio_to_best_peer"], 0.25
+        )  # The ratios are 1/4 and 10/40. Comparing medians would give 10/22.
         self.assertFalse(row["peer_wins"])
         self.assertIn("10.0 [1.00..10.0]", text)
 
@@ -166,8 +192,14 @@ class Comparison(unittest.TestCase):
 
 
 def bench_peers(*args, code=0, env=None):
-    done = subprocess.run(["/usr/bin/python3", BENCH_PEERS, *map(str, args)], stdin=subprocess.DEVNULL,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=env)
+    done = subprocess.run(
+        ["/usr/bin/python3", BENCH_PEERS, *map(str, args)],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        env=env,
+    )
     assert done.returncode == code, f"exited {done.returncode}:\n{done.stdout}"
     return done.stdout
 
@@ -175,8 +207,13 @@ def bench_peers(*args, code=0, env=None):
 class Runs(unittest.TestCase):
     """Tests how scripts/bench-peers executes its runs, with a fake lapse-bench."""
 
-    LIST = "\n".join(("lapse      installed; tunings: default", "etcd       installed; tunings: default tuned",
-                      "nats       not installed, install nats-server; tunings: default"))
+    LIST = "\n".join(
+        (
+            "lapse      installed; tunings: default",
+            "etcd       installed; tunings: default tuned",
+            "nats       not installed, install nats-server; tunings: default",
+        )
+    )
 
     def setUp(self):
         temporary = tempfile.TemporaryDirectory()
@@ -186,8 +223,10 @@ class Runs(unittest.TestCase):
         self.bench.mkdir(parents=True)
         (self.bench / "lapse-bench").write_text(FAKE)
         (self.bench / "lapse-bench").chmod(0o755)
-        self.script = {f"revocation {system} default": {"report": report_of("revocation", system, last=ms)}
-                       for system, ms in (("lapse", 1), ("etcd", 2))}
+        self.script = {
+            f"revocation {system} default": {"report": report_of("revocation", system, last=ms)}
+            for system, ms in (("lapse", 1), ("etcd", 2))
+        }
 
     def run_session(self, *args, code=0):
         (self.bench / "script.json").write_text(json.dumps({"list": self.LIST, "runs": self.script}))
@@ -200,26 +239,42 @@ class Runs(unittest.TestCase):
 
     def test_systems_alternate_and_missing_systems_are_named(self):
         output = self.run_session("--runs", "revocation-3", "--rounds", "2")
-        self.assertEqual(self.calls(), [f"revocation {system} default" for system in ("lapse", "etcd", "etcd", "lapse")])
+        self.assertEqual(
+            self.calls(), [f"revocation {system} default" for system in ("lapse", "etcd", "etcd", "lapse")]
+        )
         self.assertIn("nats is skipped: it is not installed; install nats-server", output)
         self.assertIn("nats is not installed: install nats-server", (self.out / "report.md").read_text())
 
     def test_a_failing_run_is_marked_and_the_others_continue(self):
-        self.script["revocation etcd default"].update(code=1, error="etcd 2 exited with signal 9: ...panic (UNAVAILABLE)")
+        self.script["revocation etcd default"].update(
+            code=1, error="etcd 2 exited with signal 9: ...panic (UNAVAILABLE)"
+        )
         self.script["revocation etcd default"]["report"]["partial"] = "etcd 2 exited with signal 9: ...panic"
         self.script["failover etcd default"] = {"code": 1, "error": "etcd 1 exited with code 1: ...no space"}
         self.script["failover etcd tuned"] = {"code": 64, "error": "etcd does not support the scenario failover"}
         self.script["failover lapse default"] = {"report": report_of("failover", "lapse", gap=8)}
         self.run_session("--runs", "revocation-3,failover-kill", "--rounds", "1", code=1)
-        states = {(run["id"], run["system"], run["tuning"]): run["state"]
-                  for run in json.loads((self.out / "session.json").read_text())["runs"]}
-        self.assertEqual(states, {("revocation-3", "lapse", "default"): "done", ("revocation-3", "etcd", "default"): "partial",
-                                  ("failover-kill", "lapse", "default"): "done", ("failover-kill", "etcd", "default"): "failed",
-                                  ("failover-kill", "etcd", "tuned"): "skipped"})
+        states = {
+            (run["id"], run["system"], run["tuning"]): run["state"]
+            for run in json.loads((self.out / "session.json").read_text())["runs"]
+        }
+        self.assertEqual(
+            states,
+            {
+                ("revocation-3", "lapse", "default"): "done",
+                ("revocation-3", "etcd", "default"): "partial",
+                ("failover-kill", "lapse", "default"): "done",
+                ("failover-kill", "etcd", "default"): "failed",
+                ("failover-kill", "etcd", "tuned"): "skipped",
+            },
+        )
         text = (self.out / "report.md").read_text()
-        for line in ("2.00*", "revocation-3, etcd: partial: etcd 2 exited with signal 9",
-                     "failover-kill, etcd: failed: etcd 1 exited with code 1: ...no space",
-                     "failover-kill, etcd (tuned): skipped: etcd does not support the scenario failover"):
+        for line in (
+            "2.00*",
+            "revocation-3, etcd: partial: etcd 2 exited with signal 9",
+            "failover-kill, etcd: failed: etcd 1 exited with code 1: ...no space",
+            "failover-kill, etcd (tuned): skipped: etcd does not support the scenario failover",
+        ):
             self.assertIn(line, text)
 
     def test_a_session_is_resumed(self):
@@ -235,22 +290,45 @@ class Runs(unittest.TestCase):
     def test_an_interrupted_session_has_a_report(self):
         self.script["revocation etcd default"]["sleep"] = 3600
         (self.bench / "script.json").write_text(json.dumps({"list": self.LIST, "runs": self.script}))
-        process = subprocess.Popen(["/usr/bin/python3", BENCH_PEERS, "--build", self.dir / "build", "--out", self.out,
-                                    "--runs", "revocation-3", "--rounds", "1"], stdout=subprocess.PIPE, text=True)
+        process = subprocess.Popen(
+            [
+                "/usr/bin/python3",
+                BENCH_PEERS,
+                "--build",
+                self.dir / "build",
+                "--out",
+                self.out,
+                "--runs",
+                "revocation-3",
+                "--rounds",
+                "1",
+            ],
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         while len(self.calls()) < 2 and process.poll() is None:
             time.sleep(0.05)
         process.send_signal(signal.SIGINT)
         output, _ = process.communicate()
         self.assertEqual(process.returncode, 1, output)
         self.assertIn("interrupted", output)
-        self.assertIn("revocation-3, etcd: partial: interrupted" if (self.out / "round-1/revocation-3-etcd-default.json").exists()
-                      else "revocation-3, etcd: failed: interrupted", (self.out / "report.md").read_text())
+        self.assertIn(
+            "revocation-3, etcd: partial: interrupted"
+            if (self.out / "round-1/revocation-3-etcd-default.json").exists()
+            else "revocation-3, etcd: failed: interrupted",
+            (self.out / "report.md").read_text(),
+        )
 
     def test_usage_errors_are_rejected(self):
         self.run_session("--runs", "revocation-3", "--rounds", "1")
-        for args, why in ((("--runs", "nonsense"), 'unknown run "nonsense"'), (("--only", "lapse,oracle"), 'unknown system "oracle"'),
-                          (("--rounds", "0"), "--rounds"), (("--rounds",), "requires a value"), (("--fast",), 'unknown argument "--fast"'),
-                          (("--brief",), "contains a session without --brief")):
+        for args, why in (
+            (("--runs", "nonsense"), 'unknown run "nonsense"'),
+            (("--only", "lapse,oracle"), 'unknown system "oracle"'),
+            (("--rounds", "0"), "--rounds"),
+            (("--rounds",), "requires a value"),
+            (("--fast",), 'unknown argument "--fast"'),
+            (("--brief",), "contains a session without --brief"),
+        ):
             self.assertIn(why, self.run_session(*args, code=64))
         self.assertIn("lapse-bench not found", bench_peers("--build", self.dir / "nowhere", code=64))
         (self.out / "session.json").write_text("{")
@@ -260,7 +338,9 @@ class Runs(unittest.TestCase):
 
 class Manual(unittest.TestCase):
     def test_the_manual_lists_every_scenario_and_flag(self):
-        output = subprocess.run([BUILD / "bench/lapse-bench", "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout
+        output = subprocess.run(
+            [BUILD / "bench/lapse-bench", "--help"], stdout=subprocess.PIPE, text=True, check=True
+        ).stdout
         manual = (ROOT / "docs/man/lapse-bench.1").read_text()
         scenarios = re.findall(r"^  (\w+)  ", output.partition("Flags of scenarios")[0], re.M)
         # The help mentions these flags only as examples for --node-flag.
@@ -275,8 +355,17 @@ class RealBenchmark(unittest.TestCase):
     def test_a_brief_comparison_with_the_installed_peers(self):
         with tempfile.TemporaryDirectory() as temporary:
             out = pathlib.Path(temporary) / "out"
-            output = bench_peers("--brief", "--build", BUILD, "--out", out, "--only", "lapse,etcd,redis", "--runs",
-                               "revocation-3,throughput")
+            output = bench_peers(
+                "--brief",
+                "--build",
+                BUILD,
+                "--out",
+                out,
+                "--only",
+                "lapse,etcd,redis",
+                "--runs",
+                "revocation-3,throughput",
+            )
             report, text = json.loads((out / "report.json").read_text()), (out / "report.md").read_text()
         self.assertIn("its figures are meaningless", text)
         missing = {system["system"] for system in report["missing"]}
@@ -288,10 +377,22 @@ class RealBenchmark(unittest.TestCase):
 
     def test_a_peer_that_is_not_installed_is_named(self):
         with tempfile.TemporaryDirectory() as temporary:
-            output = bench_peers("--brief", "--build", BUILD, "--out", temporary, "--only", "etcd", "--runs", "revocation-3",
-                               env={**os.environ, "PATH": "/nonexistent"})
+            output = bench_peers(
+                "--brief",
+                "--build",
+                BUILD,
+                "--out",
+                temporary,
+                "--only",
+                "etcd",
+                "--runs",
+                "revocation-3",
+                env={**os.environ, "PATH": "/nonexistent"},
+            )
             self.assertIn("etcd is skipped: it is not installed; install etcd-server", output)
-            self.assertIn("etcd is not installed: install etcd-server", pathlib.Path(temporary, "report.md").read_text())
+            self.assertIn(
+                "etcd is not installed: install etcd-server", pathlib.Path(temporary, "report.md").read_text()
+            )
 
 
 if __name__ == "__main__":

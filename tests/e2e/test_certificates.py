@@ -27,8 +27,21 @@ def renew(cluster, node, *clock):
     """Replaces the node's certificate and key. `clock` is a command prefix that fakes the time of issue."""
     for path in cluster.pki.files(f"node{node.id}")[:2]:
         path.unlink()
-    run(*clock, LAPSE, "pki", "issue", f"lapse/node/{node.id}", "--dir", cluster.pki.dir, "--name", f"node{node.id}",
-        "--host", node.host, "--host", "localhost")
+    run(
+        *clock,
+        LAPSE,
+        "pki",
+        "issue",
+        f"lapse/node/{node.id}",
+        "--dir",
+        cluster.pki.dir,
+        "--name",
+        f"node{node.id}",
+        "--host",
+        node.host,
+        "--host",
+        "localhost",
+    )
 
 
 def days_left(node, metric):
@@ -82,7 +95,9 @@ class Renewal(unittest.TestCase):
             renew(cluster, node)
 
             secrets.publish("node1.pem")
-            eventually("the node logs that the key does not match", lambda: "does not belong to the certificate" in node.log())
+            eventually(
+                "the node logs that the key does not match", lambda: "does not belong to the certificate" in node.log()
+            )
             self.assertEqual(shown_certificate(cluster, node), old)
 
             secrets.publish("node1.key")
@@ -97,10 +112,19 @@ class Renewal(unittest.TestCase):
             first, second = cluster.nodes
             term = cluster.status(first).term
             renew(cluster, second, "env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=-355d")
-            eventually("node 1 warns about the certificate of node 2", lambda: "another node's certificate expires soon" in first.log())
-            eventually("node 2 warns about its own certificate", lambda: "this node's certificate expires soon" in second.log())
-            eventually("both nodes show the expiry in their metrics", lambda: all(
-                0 < days_left(node, "lapse_node_certificates_remaining_seconds") < 11 for node in cluster.nodes))
+            eventually(
+                "node 1 warns about the certificate of node 2",
+                lambda: "another node's certificate expires soon" in first.log(),
+            )
+            eventually(
+                "node 2 warns about its own certificate", lambda: "this node's certificate expires soon" in second.log()
+            )
+            eventually(
+                "both nodes show the expiry in their metrics",
+                lambda: all(
+                    0 < days_left(node, "lapse_node_certificates_remaining_seconds") < 11 for node in cluster.nodes
+                ),
+            )
             self.assertLess(days_to_expiry(cluster, first, second), 11)
             self.assertGreater(days_to_expiry(cluster, first, first), 360)
 
@@ -110,7 +134,9 @@ class Renewal(unittest.TestCase):
             self.assertEqual(cluster.status(first).term, term, "a new certificate is no reason to change the leader")
 
             second.kill()
-            self.assertGreater(days_to_expiry(cluster, first, second), 360, "the expiry must also be known for a node that is down")
+            self.assertGreater(
+                days_to_expiry(cluster, first, second), 360, "the expiry must also be known for a node that is down"
+            )
 
 
 class Clock(unittest.TestCase):
@@ -120,14 +146,23 @@ class Clock(unittest.TestCase):
             node, clock = cluster.nodes[0], cluster.dir / "clock"
             clock.write_text("+0\n")
             node.kill()
-            node.place = ["env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME_TIMESTAMP_FILE={clock}", "FAKETIME_NO_CACHE=1",
-                          "FAKETIME_DONT_FAKE_MONOTONIC=1"]
+            node.place = [
+                "env",
+                f"LD_PRELOAD={FAKETIME}",
+                f"FAKETIME_TIMESTAMP_FILE={clock}",
+                "FAKETIME_NO_CACHE=1",
+                "FAKETIME_DONT_FAKE_MONOTONIC=1",
+            ]
             node.start()
             cluster.wait_ready()
-            eventually("certificates are judged by cluster time", lambda: node.metric("lapse_certificate_remaining_seconds"))
+            eventually(
+                "certificates are judged by cluster time", lambda: node.metric("lapse_certificate_remaining_seconds")
+            )
             for step in "+7168d", "-7168d":
                 clock.write_text(f"{step}\n")
-                cluster.renew("operator", node)  # Use a new connection, because an open one is rechecked only once a minute.
+                cluster.renew(
+                    "operator", node
+                )  # Use a new connection, because an open one is rechecked only once a minute.
                 self.assertEqual(cluster.status(node).state, "leader")
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
@@ -136,6 +171,7 @@ class Clock(unittest.TestCase):
             def make(self):
                 with unittest.mock.patch.dict(os.environ, LD_PRELOAD=FAKETIME, FAKETIME="-10d"):
                     super().make()
+
         with OldCertificates() as cluster:
             slow = cluster.nodes[2]
             slow.kill()
@@ -145,7 +181,9 @@ class Clock(unittest.TestCase):
             for node in cluster.nodes:
                 renew(cluster, node)
                 new = cluster.pki.files(f"node{node.id}")[0].read_text()
-                eventually("the node presents the new certificate", lambda: shown_certificate(cluster, node).strip() in new)
+                eventually(
+                    "the node presents the new certificate", lambda: shown_certificate(cluster, node).strip() in new
+                )
             slow.kill()
             slow.start()
             eventually("the slow node is ready with its stored cluster time", slow.is_ready)

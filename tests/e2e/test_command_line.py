@@ -15,8 +15,20 @@ class CommandLine(unittest.TestCase):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1))
 
     def request(self, resource):
-        return self.cluster.lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", "15m", "--reason", "order is stuck",
-                                  "--output", "id").stdout.strip()
+        return self.cluster.lapse(
+            "dev1",
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "read",
+            "--duration",
+            "15m",
+            "--reason",
+            "order is stuck",
+            "--output",
+            "id",
+        ).stdout.strip()
 
     def test_a_suffix_selects_a_grant_and_the_full_id_is_printed(self):
         grant = self.request("db/prod/suffix")
@@ -26,7 +38,9 @@ class CommandLine(unittest.TestCase):
         self.assertIn(grant, self.cluster.lapse("dev1", "audit", "query", "--grant", grant[-12:]).stdout)
         export = self.cluster.dir / "export.jsonl"
         export.write_text(self.cluster.lapse("operator", "audit", "export").stdout)
-        self.assertIn(grant, self.cluster.lapse("operator", "audit", "query", "--export", export, "--grant", grant[-8:]).stdout)
+        self.assertIn(
+            grant, self.cluster.lapse("operator", "audit", "query", "--export", export, "--grant", grant[-8:]).stdout
+        )
 
     def test_a_short_suffix_or_a_prefix_selects_nothing(self):
         grant = self.request("db/prod/short")
@@ -44,7 +58,9 @@ class CommandLine(unittest.TestCase):
 
     def test_a_suffix_is_found_beyond_the_first_page(self):
         def request_and_cancel(_):
-            grant = self.cluster.grants("dev1", "Request", resource="db/prod/many", actions=["read"], duration_ms=600_000, justification="many").grant
+            grant = self.cluster.grants(
+                "dev1", "Request", resource="db/prod/many", actions=["read"], duration_ms=600_000, justification="many"
+            ).grant
             self.cluster.grants("dev1", "Cancel", grant_id=grant.id)
 
         request_and_cancel(0)
@@ -55,18 +71,30 @@ class CommandLine(unittest.TestCase):
 
     def test_the_list_of_pending_grants_shows_what_an_approver_needs(self):
         grant = self.request("db/prod/pending")
-        titles, row = self.cluster.lapse("oncall", "list", "--state", "pending", "--resource", "db/prod/pending").stdout.splitlines()
+        titles, row = self.cluster.lapse(
+            "oncall", "list", "--state", "pending", "--resource", "db/prod/pending"
+        ).stdout.splitlines()
         self.assertEqual(titles.split(), "ID REQUESTER SUBJECT RESOURCE ACTIONS DURATION AGE APPROVALS REASON".split())
-        self.assertRegex(row, rf"^{grant} +\S*dev1 +\S*dev1 +db/prod/pending +read +15m +\d\w+ +0 of 1 +order is stuck$")
+        self.assertRegex(
+            row, rf"^{grant} +\S*dev1 +\S*dev1 +db/prod/pending +read +15m +\d\w+ +0 of 1 +order is stuck$"
+        )
         self.assertIn("not one of", self.cluster.said("oncall", "list", "--state", "waiting", code=64))
 
     def test_login_accepts_only_an_https_url_without_a_path(self):
-        port, = free_ports(1)
+        (port,) = free_ports(1)
         environment = {"HOME": str(self.cluster.dir), "XDG_CONFIG_HOME": str(self.cluster.dir)}
-        by_address, by_url = (run(LAPSE, "login", address, env=environment, check=False) for address in (f"127.0.0.1:{port}", f"https://127.0.0.1:{port}/"))
+        by_address, by_url = (
+            run(LAPSE, "login", address, env=environment, check=False)
+            for address in (f"127.0.0.1:{port}", f"https://127.0.0.1:{port}/")
+        )
         self.assertEqual((by_address.returncode, by_url.returncode), (4, 4), by_url.stderr)
         self.assertIn(f"127.0.0.1:{port}", by_url.stderr)
-        for url in "http://login.example.invalid", "https://login.example.invalid/login", "https://", "https://dev1@login.example.invalid":
+        for url in (
+            "http://login.example.invalid",
+            "https://login.example.invalid/login",
+            "https://",
+            "https://dev1@login.example.invalid",
+        ):
             with self.subTest(url):
                 result = run(LAPSE, "login", url, env=environment, check=False)
                 self.assertEqual(result.returncode, 64)

@@ -24,15 +24,43 @@ import reverse_proxies
 from harness import Cluster, eventually
 from proxies import fetch, user
 
-ALLOWED = {"user": "dev1", "method": "GET", "host": "wiki.example", "path": "/start", "tunnel": "websocket", "address": "127.0.0.1"}
+ALLOWED = {
+    "user": "dev1",
+    "method": "GET",
+    "host": "wiki.example",
+    "path": "/start",
+    "tunnel": "websocket",
+    "address": "127.0.0.1",
+}
 # Maps each header to the key of ALLOWED that applications read from it. The application must receive only the values in ALLOWED.
-MEANINGS = {"host": "host", "x-forwarded-host": "host", "forwarded": "host", "x-forwarded-user": "user", "x-lapse-subject": "user",
-            "x-original-url": "path", "x-rewrite-url": "path", "x-http-method-override": "method", "x-http-method": "method",
-            "x-method-override": "method", "upgrade": "tunnel", "x-real-ip": "address", "x-forwarded-for": "address",
-            "x-client-certificate": "certificate", "x-lapse-grant": "grant", "x-original-uri": "path", "x-forwarded-uri": "path",
-            "x-forwarded-prefix": "path", "x-forwarded-method": "method"}
+MEANINGS = {
+    "host": "host",
+    "x-forwarded-host": "host",
+    "forwarded": "host",
+    "x-forwarded-user": "user",
+    "x-lapse-subject": "user",
+    "x-original-url": "path",
+    "x-rewrite-url": "path",
+    "x-http-method-override": "method",
+    "x-http-method": "method",
+    "x-method-override": "method",
+    "upgrade": "tunnel",
+    "x-real-ip": "address",
+    "x-forwarded-for": "address",
+    "x-client-certificate": "certificate",
+    "x-lapse-grant": "grant",
+    "x-original-uri": "path",
+    "x-forwarded-uri": "path",
+    "x-forwarded-prefix": "path",
+    "x-forwarded-method": "method",
+}
 CREDENTIALS = user("dev1") | {"Host": "wiki.example"}
-WEBSOCKET = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Version": "13"}
+WEBSOCKET = {
+    "Connection": "Upgrade",
+    "Upgrade": "websocket",
+    "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==",
+    "Sec-WebSocket-Version": "13",
+}
 HEADERS, RST_STREAM, SETTINGS, GOAWAY = 1, 3, 4, 7
 END_HEADERS_AND_STREAM = 5
 EXIT_NOT_ENDED = 7
@@ -53,16 +81,21 @@ class Application:
 
     def serve(self, connection):
         with connection, connection.makefile("rb") as file, contextlib.suppress(OSError):
-            while lines := [line.decode("latin1").rstrip("\r\n") for line in itertools.takewhile(lambda line: line != b"\r\n", file)]:
+            while lines := [
+                line.decode("latin1").rstrip("\r\n") for line in itertools.takewhile(lambda line: line != b"\r\n", file)
+            ]:
                 if lines[0].startswith("GET /stream/"):
                     return self.open_stream(connection, "upgrade: websocket" in map(str.lower, lines))
                 self.requests.append(lines)
                 connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 
     def open_stream(self, connection, is_websocket):
-        connection.sendall(b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
-                           b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n" if is_websocket else
-                           b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n")
+        connection.sendall(
+            b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+            b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"
+            if is_websocket
+            else b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n"
+        )
         self.streams.put(connection.dup())
 
 
@@ -70,10 +103,15 @@ def interpretations(request):
     """Returns each (meaning, value) that an application might take from the lines of a request."""
     method, target, _ = request[0].split(" ")
     url = urllib.parse.urlsplit(target) if target.startswith("http") else None
-    found = [("method", method), *([("path", url.path), ("host", url.netloc)] if url else [("path", target.removesuffix("/"))])]
+    found = [
+        ("method", method),
+        *([("path", url.path), ("host", url.netloc)] if url else [("path", target.removesuffix("/"))]),
+    ]
     for line in request[1:]:
         name, _, value = line.partition(":")
-        if meaning := MEANINGS.get(name.lower().replace("_", "-").replace(".", "-")):  # PHP does not distinguish these characters.
+        if meaning := MEANINGS.get(
+            name.lower().replace("_", "-").replace(".", "-")
+        ):  # PHP does not distinguish these characters.
             found.append((meaning, value.strip().removeprefix("user:")))
     return found
 
@@ -84,11 +122,23 @@ def encode_http1(line, headers):
 
 def encode_http2(method, path, headers):
     """Returns a connection preface and one request. The fields are HPACK literals of less than 127 bytes."""
+
     def frame(kind, flags, stream, payload=b""):
         return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
-    fields = [(":method", method), (":scheme", "http"), (":path", path), *sorted(headers, key=lambda field: field[0][0] != ":")]
-    block = b"".join(bytes([0, len(name)]) + name.lower().encode() + bytes([len(value)]) + value.encode("latin1") for name, value in fields)
-    return b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0) + frame(HEADERS, END_HEADERS_AND_STREAM, 1, block)
+
+    fields = [
+        (":method", method),
+        (":scheme", "http"),
+        (":path", path),
+        *sorted(headers, key=lambda field: field[0][0] != ":"),
+    ]
+    block = b"".join(
+        bytes([0, len(name)]) + name.lower().encode() + bytes([len(value)]) + value.encode("latin1")
+        for name, value in fields
+    )
+    return (
+        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0) + frame(HEADERS, END_HEADERS_AND_STREAM, 1, block)
+    )
 
 
 def read_http1_response(file):
@@ -152,7 +202,9 @@ class Conformance:
         self.exchange(self.proxy.port, request, read_http1_response, forwarded)
 
     def send_http2(self, *headers, method="GET", path="/start", host="wiki.example", forwarded=None):
-        request = encode_http2(method, path, [*([(":authority", host)] if host else []), *user("dev1").items(), *headers])
+        request = encode_http2(
+            method, path, [*([(":authority", host)] if host else []), *user("dev1").items(), *headers]
+        )
         self.exchange(self.proxy.h2_port, request, read_http2_response, forwarded)
 
     def send(self, *headers, **options):
@@ -180,17 +232,28 @@ class Conformance:
 
     def test_forged_headers_do_not_satisfy_a_binding(self):
         pem = self.cluster.pki.files("dev1")[0].read_text()
-        self.proxy.grant("/by-certificate", binding={"certificate_sha256": hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).digest()})
+        self.proxy.grant(
+            "/by-certificate", binding={"certificate_sha256": hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).digest()}
+        )
         self.proxy.grant("/by-address", binding={"networks": ["192.0.2.0/24"]})
         self.proxy.grant("/by-loopback", binding={"networks": ["127.0.0.0/8"]})
-        forged = CREDENTIALS | {"X-Client-Certificate": urllib.parse.quote(pem), "X-Real-IP": "192.0.2.7", "X-Forwarded-For": "192.0.2.7"}
+        forged = CREDENTIALS | {
+            "X-Client-Certificate": urllib.parse.quote(pem),
+            "X-Real-IP": "192.0.2.7",
+            "X-Forwarded-For": "192.0.2.7",
+        }
         for path, status in (("/by-certificate", 403), ("/by-address", 403), ("/by-loopback", 200)):
             self.assertEqual(fetch(self.proxy.port, path, forged)[0], status, path)
 
     def test_forged_headers_do_not_reach_the_application(self):
         for name in MEANINGS.keys() - {"host", "upgrade"}:
-            for spelling in {name, name.replace("-", "_"), name.replace("-", "."), name.replace("-", "_", 1),
-                             name.title().replace("-", "_").replace("_", "-", 1)}:
+            for spelling in {
+                name,
+                name.replace("-", "_"),
+                name.replace("-", "."),
+                name.replace("-", "_", 1),
+                name.title().replace("-", "_").replace("_", "-", 1),
+            }:
                 self.send((spelling, "forged"), (spelling, "forged"), forwarded=True)
 
     def test_the_connection_header_does_not_remove_the_identity(self):
@@ -198,8 +261,15 @@ class Conformance:
             self.send_http1(("Connection", name), ("X-Forwarded-User", "admin"))
 
     def test_the_application_receives_the_checked_host(self):
-        for host in ("payroll.example,wiki.example", "wiki.example,payroll.example", "wiki.example:80,payroll.example", "wiki.example.",
-                     "wiki.example payroll.example", "wiki.example@payroll.example", "wiki.example/payroll.example"):
+        for host in (
+            "payroll.example,wiki.example",
+            "wiki.example,payroll.example",
+            "wiki.example:80,payroll.example",
+            "wiki.example.",
+            "wiki.example payroll.example",
+            "wiki.example@payroll.example",
+            "wiki.example/payroll.example",
+        ):
             self.send(host=host)
         self.send(("Host", "payroll.example"))
         self.send(("Host", "wiki.example"), host="payroll.example")
@@ -208,16 +278,36 @@ class Conformance:
         self.send_http2(("Host", "wiki.example"), ("Host", "payroll.example"), host=None)
 
     def test_the_application_receives_the_checked_path(self):
-        for path in ("/start/../salaries", "/start/%2e%2e/salaries", "/start%2f..%2fsalaries", "/start/..;/salaries", "/start;/../salaries",
-                     "/start\\..\\salaries", "/%2573tart", "/start%00/salaries", "/start#/../salaries", "*", "start"):
+        for path in (
+            "/start/../salaries",
+            "/start/%2e%2e/salaries",
+            "/start%2f..%2fsalaries",
+            "/start/..;/salaries",
+            "/start;/../salaries",
+            "/start\\..\\salaries",
+            "/%2573tart",
+            "/start%00/salaries",
+            "/start#/../salaries",
+            "*",
+            "start",
+        ):
             self.send(path=path, forwarded=False)
         # Traefik normalizes these paths before the check.
         for path in ("//salaries/../start", "/salaries/../start", "/salaries/%2e%2e/start", "/start/./"):
             self.send(path=path, forwarded=None if self.proxy.name == "traefik" else False)
 
     def test_no_tunnel_except_a_websocket_reaches_the_application(self):
-        for protocols in (["h2c"], ["websocket, h2c"], ["h2c, websocket"], ["TLS/1.0"], ["webSocked"], [""], ["websocket", "h2c"],
-                          ["h2c", "websocket"], ["SPDY/3.1", "websocket"]):
+        for protocols in (
+            ["h2c"],
+            ["websocket, h2c"],
+            ["h2c, websocket"],
+            ["TLS/1.0"],
+            ["webSocked"],
+            [""],
+            ["websocket", "h2c"],
+            ["h2c", "websocket"],
+            ["SPDY/3.1", "websocket"],
+        ):
             self.send_http1(("Connection", "Upgrade"), *(("Upgrade", each) for each in protocols))
         for target in ("wiki.example:80", "/start", "wiki.example/start"):
             self.send_http1(method="CONNECT", path=target, forwarded=False)
@@ -242,9 +332,18 @@ class Conformance:
         forged = {"X-Client-Connection": "{} {} {} {} HTTP/1.1".format(*idle.getsockname(), *idle.getpeername())}
         streams = {}
         for kind, port, request in (
-                ("WebSocket", self.proxy.port, encode_http1(f"GET {path} HTTP/1.1", (CREDENTIALS | forged | WEBSOCKET).items())),
-                ("HTTP/1.1 events", self.proxy.port, encode_http1(f"GET {path} HTTP/1.1", (CREDENTIALS | forged).items())),
-                ("HTTP/2 events", self.proxy.h2_port, encode_http2("GET", path, [(":authority", "wiki.example"), *(user("dev1") | forged).items()]))):
+            (
+                "WebSocket",
+                self.proxy.port,
+                encode_http1(f"GET {path} HTTP/1.1", (CREDENTIALS | forged | WEBSOCKET).items()),
+            ),
+            ("HTTP/1.1 events", self.proxy.port, encode_http1(f"GET {path} HTTP/1.1", (CREDENTIALS | forged).items())),
+            (
+                "HTTP/2 events",
+                self.proxy.h2_port,
+                encode_http2("GET", path, [(":authority", "wiki.example"), *(user("dev1") | forged).items()]),
+            ),
+        ):
             client = self.enterContext(self.connect(port))
             client.sendall(request)
             server = self.enterContext(self.application.streams.get(timeout=harness.WAIT_TIMEOUT_S))
@@ -259,7 +358,15 @@ class Conformance:
         streams = self.open_streams(path)
         disturb()
         closes = self.proxy.closes_streams
-        self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "done", *(["--wait"] if closes else []), code=0 if closes else EXIT_NOT_ENDED)
+        self.cluster.lapse(
+            "oncall",
+            "revoke",
+            grant.id,
+            "--reason",
+            "done",
+            *(["--wait"] if closes else []),
+            code=0 if closes else EXIT_NOT_ENDED,
+        )
         for kind, (client, server) in streams.items():
             with contextlib.suppress(ConnectionError):
                 server.sendall(b"data: after\n\n")

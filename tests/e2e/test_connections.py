@@ -41,7 +41,9 @@ class Application:
     def serve(self, connection):
         try:
             while head := self.read_head(connection):
-                {b"POST": self.upload}.get(head.split()[0], self.download if b"/download" in head and b"websocket" not in head else self.page)(connection, head)
+                {b"POST": self.upload}.get(
+                    head.split()[0], self.download if b"/download" in head and b"websocket" not in head else self.page
+                )(connection, head)
         except OSError:
             pass  # The proxy has closed the connection.
         finally:
@@ -62,8 +64,10 @@ class Application:
         if b"websocket" not in head.lower():
             connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
             return
-        connection.sendall(b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
-                           b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n")
+        connection.sendall(
+            b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+            b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"
+        )
         while data := connection.recv(4096):
             connection.sendall(data)
 
@@ -90,13 +94,26 @@ class Client:
         self.ended = threading.Event()
 
     def send(self, method, path, *more):
-        self.socket.sendall("\r\n".join([f"{method} {path} HTTP/1.1", "Host: x", f"Authorization: {user(self.name)['Authorization']}", *more, "", ""]).encode())
+        self.socket.sendall(
+            "\r\n".join(
+                [
+                    f"{method} {path} HTTP/1.1",
+                    "Host: x",
+                    f"Authorization: {user(self.name)['Authorization']}",
+                    *more,
+                    "",
+                    "",
+                ]
+            ).encode()
+        )
 
     def ask(self, path, *more):
         """Sends a GET request and returns the status, without reading the body."""
         self.send("GET", path, *more)
         head = Application.read_head(self.socket).decode()
-        self.length = int(head.lower().partition("content-length:")[2].split()[0]) if "ontent-length" in head.lower() else 0
+        self.length = (
+            int(head.lower().partition("content-length:")[2].split()[0]) if "ontent-length" in head.lower() else 0
+        )
         return int(head.split()[1])
 
     def page(self, path):
@@ -105,7 +122,13 @@ class Client:
         return status
 
     def websocket(self, path):
-        return self.ask(path, "Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Version: 13")
+        return self.ask(
+            path,
+            "Connection: Upgrade",
+            "Upgrade: websocket",
+            "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==",
+            "Sec-WebSocket-Version: 13",
+        )
 
     def echoes(self):
         try:
@@ -116,6 +139,7 @@ class Client:
 
     def flow(self, send):
         """Sends or receives in a new thread until the connection is closed."""
+
         def run():
             try:
                 while send or self.socket.recv(65536):
@@ -126,6 +150,7 @@ class Client:
             except OSError:
                 pass
             self.ended.set()
+
         threading.Thread(target=run, daemon=True).start()
 
 
@@ -139,7 +164,9 @@ class ConnectionsTest(unittest.TestCase):
         cls.application = Application()
         cls.agent_port, cls.nginx_port, cls.haproxy_port = free_ports(3)
         cls.agent = Process("agent", cls.dir, LAPSE, "agent", "--config", cls.write_agent_config()).start()
-        cls.nginx = Process("nginx", cls.dir, "nginx", "-p", cls.dir, "-e", cls.dir / "nginx-error.log", "-c", cls.write_nginx_config()).start()
+        cls.nginx = Process(
+            "nginx", cls.dir, "nginx", "-p", cls.dir, "-e", cls.dir / "nginx-error.log", "-c", cls.write_nginx_config()
+        ).start()
         cls.haproxy = Process("haproxy", cls.dir, "haproxy", "-db", "-f", cls.write_haproxy_config()).start()
         for process in (cls.nginx, cls.haproxy, cls.agent):
             cls.addClassCleanup(process.stop)
@@ -149,7 +176,8 @@ class ConnectionsTest(unittest.TestCase):
     def write_agent_config(cls, name="agent", point="web1", port=None):
         certificate, key, ca = cls.cluster.pki.files("proxy1")
         path = cls.dir / f"{name}.conf"
-        path.write_text(f"""
+        path.write_text(
+            f"""
 [cluster]
 endpoints = {",".join(node.endpoint for node in cls.cluster.nodes)}
 certificate = {certificate}
@@ -168,21 +196,28 @@ ports = {cls.nginx_port}, {cls.haproxy_port}
 subject = user:${{header:X-Forwarded-User}}
 resource = web/${{path}}
 action = read
-""")
+"""
+        )
         return path
 
     @classmethod
     def write_nginx_config(cls):
-        site = shipped("dist/nginx/lapse.conf", {
-            "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{cls.agent_port}",
-            "127.0.0.1:8080": f"127.0.0.1:{cls.nginx_port}",
-            "127.0.0.1:8081": f"127.0.0.1:{cls.application.port}",
-            "/etc/nginx/users": str(cls.dir / "users"),
-        })
-        site = site.replace("    location / {\n", """    location / {
+        site = shipped(
+            "dist/nginx/lapse.conf",
+            {
+                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{cls.agent_port}",
+                "127.0.0.1:8080": f"127.0.0.1:{cls.nginx_port}",
+                "127.0.0.1:8081": f"127.0.0.1:{cls.application.port}",
+                "/etc/nginx/users": str(cls.dir / "users"),
+            },
+        )
+        site = site.replace(
+            "    location / {\n",
+            """    location / {
         proxy_request_buffering off;
         client_max_body_size 0;
-""")
+""",
+        )
         (cls.dir / "users").write_text("dev1:{PLAIN}pw\ndev2:{PLAIN}pw\n")
         (cls.dir / "users").chmod(0o644)
         return write_nginx(cls.dir, site)
@@ -190,12 +225,18 @@ action = read
     @classmethod
     def write_haproxy_config(cls):
         path = cls.dir / "haproxy.cfg"
-        path.write_text(shipped("dist/haproxy/lapse.cfg", {
-            "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
-            "127.0.0.1:7480": f"127.0.0.1:{cls.agent_port}",
-            "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}",
-            "127.0.0.1:8081": f"127.0.0.1:{cls.application.port}",
-            "user dev1 insecure-password change-me": "user dev1 insecure-password pw\n    user dev2 insecure-password pw"}))
+        path.write_text(
+            shipped(
+                "dist/haproxy/lapse.cfg",
+                {
+                    "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
+                    "127.0.0.1:7480": f"127.0.0.1:{cls.agent_port}",
+                    "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}",
+                    "127.0.0.1:8081": f"127.0.0.1:{cls.application.port}",
+                    "user dev1 insecure-password change-me": "user dev1 insecure-password pw\n    user dev2 insecure-password pw",
+                },
+            )
+        )
         return path
 
     @classmethod
@@ -203,9 +244,13 @@ action = read
         def attempt():
             assert cls.agent.process.poll() is None, cls.agent.log()[-3000:]
             return fetch(cls.agent_port, "/readyz")[0] == 200
+
         eventually("the agent decides", attempt)
         for port in (cls.nginx_port, cls.haproxy_port):
-            eventually("the proxy reaches the agent", lambda: fetch(port, "/", user("dev1"))[1].get("X-Lapse-Reason") not in (None, "AGENT_UNREACHABLE"))
+            eventually(
+                "the proxy reaches the agent",
+                lambda: fetch(port, "/", user("dev1"))[1].get("X-Lapse-Reason") not in (None, "AGENT_UNREACHABLE"),
+            )
 
     names = itertools.count()
 
@@ -218,7 +263,9 @@ action = read
         """Creates an active grant, waits until the agent has received it, and returns it with its URL path."""
         path = f"{what}/{next(self.names)}"
         grant = self.cluster.request_active(resource=f"web/{path}", subject=principal(name), actions=["read"], **fields)
-        check_request = f'{{"subject": "user:nobody", "resource": "web/{path}", "action": "read", "revision": {grant.revision}}}'
+        check_request = (
+            f'{{"subject": "user:nobody", "resource": "web/{path}", "action": "read", "revision": {grant.revision}}}'
+        )
         self.assertEqual(fetch(self.agent_port, "/v1/check", JSON, "POST", check_request)[0], 200)
         return grant, f"/{path}"
 
@@ -230,7 +277,9 @@ action = read
 
     def absences(self):
         self.cluster.wait_replaced("web1")
-        return [each for each in self.cluster.exposures("web1") if each.kind == harness.messages("grant").EXPOSURE_ABSENT]
+        return [
+            each for each in self.cluster.exposures("web1") if each.kind == harness.messages("grant").EXPOSURE_ABSENT
+        ]
 
     def both(self, check):
         for name, port in (("nginx", self.nginx_port), ("HAProxy", self.haproxy_port)):
@@ -254,11 +303,16 @@ action = read
         began, returned = self.revoke(grant)
         taken = self.application.taken
         self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S), "the transfer continues after the revocation")
-        print(f"{name}: {'upload' if send else 'download'}: last byte {(client.last - began) * 1000:.1f} ms after Revoke was called, which took "
-              f"{(returned - began) * 1000:.1f} ms", flush=True)
+        print(
+            f"{name}: {'upload' if send else 'download'}: last byte {(client.last - began) * 1000:.1f} ms after Revoke was called, which took "
+            f"{(returned - began) * 1000:.1f} ms",
+            flush=True,
+        )
         self.assertLess(client.last, returned + 0.05, "G5: bytes flowed after an enforced revocation")
         time.sleep(0.05)
-        self.assertLess(self.application.taken - taken, 65536, "G5: the application received more data after an enforced revocation")
+        self.assertLess(
+            self.application.taken - taken, 65536, "G5: the application received more data after an enforced revocation"
+        )
 
     def test_a_download_ends_with_its_grant(self):
         self.both(lambda name, port: self.flows_until_revoked(name, port, send=False))
@@ -275,22 +329,43 @@ action = read
             self.revoke(grant)
             self.assertFalse(client.echoes(), "G5: a websocket is open after an enforced revocation")
             self.assertTrue(other.echoes())
+
         self.both(check)
 
     def test_another_local_user_cannot_attach_a_connection_to_a_different_grant(self):
         """Any local user can reach the agent's port. A process other than the proxy sends a check for dev2 that names dev1's connection."""
+
         def check(_, port):
             (grant, path), (_, other_path) = self.grant("chat"), self.grant("chat", "dev2")
             client = self.client(port)
             self.assertEqual(client.websocket(path), 101)
             self.assertTrue(client.echoes())
             connection = f"127.0.0.1 {client.socket.getsockname()[1]} 127.0.0.1 {port} HTTP/1.1"
-            headers = {"X-Original-URI": other_path, "X-Original-Method": "GET", "X-Forwarded-User": "dev2", "X-Client-Connection": connection}
-            asked = subprocess.run(["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "curl", "--silent", "--include", f"http://127.0.0.1:{self.agent_port}/auth",
-                                    *(word for name, value in headers.items() for word in ("--header", f"{name}: {value}"))], capture_output=True, text=True)
+            headers = {
+                "X-Original-URI": other_path,
+                "X-Original-Method": "GET",
+                "X-Forwarded-User": "dev2",
+                "X-Client-Connection": connection,
+            }
+            asked = subprocess.run(
+                [
+                    "setpriv",
+                    "--reuid=65534",
+                    "--regid=65534",
+                    "--clear-groups",
+                    "curl",
+                    "--silent",
+                    "--include",
+                    f"http://127.0.0.1:{self.agent_port}/auth",
+                    *(word for name, value in headers.items() for word in ("--header", f"{name}: {value}")),
+                ],
+                capture_output=True,
+                text=True,
+            )
             self.assertIn("X-Lapse-Reason: FOREIGN_CALLER", asked.stdout, asked.stderr)
             self.revoke(grant)
             self.assertFalse(client.echoes(), "G5: a websocket is open after an enforced revocation")
+
         self.both(check)
 
     def test_a_connection_that_is_reused_belongs_to_its_latest_request(self):
@@ -299,10 +374,13 @@ action = read
             client = self.client(port)
             self.assertEqual([client.page(first_path), client.page(second_path)], [200, 200])
             self.revoke(first)
-            self.assertEqual([client.page(second_path), client.page(first_path), client.page(second_path)], [200, 403, 200])
+            self.assertEqual(
+                [client.page(second_path), client.page(first_path), client.page(second_path)], [200, 403, 200]
+            )
             self.revoke(second)
             with self.assertRaises((OSError, IndexError), msg="its last request may still be in progress"):
                 client.page(second_path)
+
         self.both(check)
 
     def test_the_last_use_of_a_counted_grant_receives_its_complete_response(self):
@@ -311,9 +389,12 @@ action = read
             client = self.client(port)
             self.assertEqual(client.ask(path), 200)
             client.flow(send=False)
-            eventually("the grant is used up", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.uses == 1)
+            eventually(
+                "the grant is used up", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.uses == 1
+            )
             self.assertFalse(client.ended.wait(0.3))
             self.assertEqual(self.client(port).ask(path), 403)
+
         self.both(check)
 
     # --- Connections that the agent cannot track
@@ -350,9 +431,11 @@ action = read
         self.cluster.call("operator", "Enforcement", "ResolveExposure", id=absences[0], reason="the request is over")
 
     def test_an_agent_without_the_capability_warns_and_still_decides(self):
-        port, = free_ports(1)
+        (port,) = free_ports(1)
         config = self.write_agent_config("unable", "web2", port)
-        agent = Process("unable", self.dir, "setpriv", "--bounding-set", "-net_admin", LAPSE, "agent", "--config", config).start()
+        agent = Process(
+            "unable", self.dir, "setpriv", "--bounding-set", "-net_admin", LAPSE, "agent", "--config", config
+        ).start()
         self.addCleanup(agent.stop)
         eventually("the agent is ready", lambda: fetch(port, "/readyz")[0] == 200)
         self.assertIn("the agent cannot close client connections", agent.log())

@@ -21,7 +21,13 @@ from harness import ROOT, Cluster, eventually, free_ports
 from login_cluster import Issuer, LoginCluster, Person, alone
 from point import Point
 
-REQUEST = {"subject": "user:dev1", "resource": "db/prod/orders", "actions": ["read"], "justification": "order 4711 hangs", "duration_ms": 600_000}
+REQUEST = {
+    "subject": "user:dev1",
+    "resource": "db/prod/orders",
+    "actions": ["read"],
+    "justification": "order 4711 hangs",
+    "duration_ms": 600_000,
+}
 USAGE = 64
 
 
@@ -34,7 +40,9 @@ class WithCluster(unittest.TestCase):
 
     def console(self, user, *flags):
         """Starts a console in which `user` is logged in."""
-        console = Console(self.cluster.dir, self.cluster.environment(user), *flags, name=f"console-{user}-{free_ports(1)[0]}")
+        console = Console(
+            self.cluster.dir, self.cluster.environment(user), *flags, name=f"console-{user}-{free_ports(1)[0]}"
+        )
         return self.enterContext(console).log_in()
 
 
@@ -61,7 +69,9 @@ class Authentication(WithCluster):
 
     def test_requests_without_the_token_or_from_another_origin_are_rejected(self):
         console = self.console("dev1")
-        ask = lambda **headers: console.ask("/console/info", headers={k.replace("_", "-"): v for k, v in headers.items()})
+        ask = lambda **headers: console.ask(
+            "/console/info", headers={k.replace("_", "-"): v for k, v in headers.items()}
+        )
         self.assertEqual(ask().status, 200)
         self.assertEqual(ask(Lapse_Token=None, Authorization=f"Bearer {console.token}").status, 200)
         self.assertEqual(ask(Origin=f"http://{console.host}", Sec_Fetch_Site="same-origin").status, 200)
@@ -69,10 +79,19 @@ class Authentication(WithCluster):
         for token in (None, "", "x", console.token[:-1], console.token + "0"):
             refused = ask(Lapse_Token=token)
             self.assertEqual((refused.status, refused.headers["WWW-Authenticate"]), (401, "Bearer"), token)
-        for headers in ({"Host": "evil.example"}, {"Host": f"evil.example:{console.port}"}, {"Origin": "https://evil.example"}, {"Origin": "null"},
-                        {"Origin": "http://127.0.0.1:1"}, {"Origin": f"https://{console.host}"}, {"Sec_Fetch_Site": "cross-site"}):
+        for headers in (
+            {"Host": "evil.example"},
+            {"Host": f"evil.example:{console.port}"},
+            {"Origin": "https://evil.example"},
+            {"Origin": "null"},
+            {"Origin": "http://127.0.0.1:1"},
+            {"Origin": f"https://{console.host}"},
+            {"Sec_Fetch_Site": "cross-site"},
+        ):
             self.assertEqual(ask(**headers).status, 403, headers)
-        self.assertEqual(console.ask("/console/session", {"login": console.code()}, {"Origin": "https://evil.example"}).status, 403)
+        self.assertEqual(
+            console.ask("/console/session", {"login": console.code()}, {"Origin": "https://evil.example"}).status, 403
+        )
         plain = console.ask("/lapse.v1.Grants/List", {}, {"Content-Type": "text/plain"})
         self.assertEqual(plain.status, 415)
 
@@ -81,7 +100,9 @@ class Authentication(WithCluster):
         folder = ROOT / "client/console/pages"
         for file in (file for file in folder.iterdir() if file.name != "meson.build"):
             path = "/" if file.name == "index.html" else f"/{file.name}"
-            with console.open(path, headers={"Lapse-Token": None, "Sec-Fetch-Site": "cross-site"}) as page:  # Simulates a link from another site.
+            with console.open(
+                path, headers={"Lapse-Token": None, "Sec-Fetch-Site": "cross-site"}
+            ) as page:  # Simulates a link from another site.
                 self.assertEqual(page.read(), file.read_bytes())
                 tag = page.headers["ETag"]
                 self.assertIn("script-src 'self';", page.headers["Content-Security-Policy"])
@@ -94,18 +115,35 @@ class Authentication(WithCluster):
         for words in ("default-src 'none'", "frame-ancestors 'none'", "form-action 'none'"):
             self.assertIn(words, policy)
         self.assertNotIn("unsafe", policy)
-        self.assertEqual((missing.headers["X-Content-Type-Options"], missing.headers["Referrer-Policy"], missing.headers["Cache-Control"]),
-                         ("nosniff", "no-referrer", "no-store"))
+        self.assertEqual(
+            (
+                missing.headers["X-Content-Type-Options"],
+                missing.headers["Referrer-Policy"],
+                missing.headers["Cache-Control"],
+            ),
+            ("nosniff", "no-referrer", "no-store"),
+        )
 
     def test_it_listens_only_on_loopback_and_explains_invalid_addresses(self):
         for address in ("0.0.0.0:7405", "[::]:7405", "192.0.2.1:7405"):
-            self.assertIn("loopback only", self.cluster.said("dev1", "console", "--listen", address, code=USAGE), address)
-        self.assertIn("not a valid address", self.cluster.said("dev1", "console", "--listen", "localhost:7405", code=USAGE))
+            self.assertIn(
+                "loopback only", self.cluster.said("dev1", "console", "--listen", address, code=USAGE), address
+            )
+        self.assertIn(
+            "not a valid address", self.cluster.said("dev1", "console", "--listen", "localhost:7405", code=USAGE)
+        )
         for address in ("7405", "127.0.0.1", "127.0.0.1:70000", "localhost:x"):
-            self.assertIn("for example 127.0.0.1:7405", self.cluster.said("dev1", "console", "--listen", address, code=USAGE), address)
+            self.assertIn(
+                "for example 127.0.0.1:7405",
+                self.cluster.said("dev1", "console", "--listen", address, code=USAGE),
+                address,
+            )
         with socket.create_server(("127.0.0.1", 0)) as other:
             taken = f"127.0.0.1:{other.getsockname()[1]}"
-            self.assertIn("Address already in use; use --listen 127.0.0.1:0 to select a free port", self.cluster.said("dev1", "console", "--listen", taken, code=4))
+            self.assertIn(
+                "Address already in use; use --listen 127.0.0.1:0 to select a free port",
+                self.cluster.said("dev1", "console", "--listen", taken, code=4),
+            )
 
     def test_a_second_console_opens_the_browser_at_the_first(self):
         browser, opened = self.cluster.dir / "browser", self.cluster.dir / "opened"
@@ -115,7 +153,9 @@ class Authentication(WithCluster):
         environment = self.cluster.environment("dev1") | {"BROWSER": str(browser)}
         done = subprocess.run([*console.command[:-1]], env=environment, capture_output=True, text=True, check=True)
         self.assertIn("is already running", done.stderr)
-        eventually("the browser was opened", lambda: opened.exists() and opened.read_text() == f"file://{console.file}\n")
+        eventually(
+            "the browser was opened", lambda: opened.exists() and opened.read_text() == f"file://{console.file}\n"
+        )
         self.assertIn("already in use", self.cluster.said("dev2", "console", "--listen", console.host, code=4))
 
 
@@ -129,7 +169,7 @@ class Calls(WithCluster):
             eventually("the point has left", lambda: not point.reader.is_alive())
         dev, auditor, operator = (self.console(user) for user in ("dev1", "auditor", "operator"))
         dev.call("Enforcement/ListExposures", 403)
-        exposure, = auditor.call("Enforcement/ListExposures")["exposures"]
+        (exposure,) = auditor.call("Enforcement/ListExposures")["exposures"]
         self.assertEqual((exposure["kind"], exposure["point"]), ("EXPOSURE_ABSENT", "worker"))
         auditor.call("Enforcement/ResolveExposure", 403, id=exposure["id"], reason="no job is running")
         operator.call("Enforcement/ResolveExposure", id=exposure["id"], reason="no job is running")
@@ -141,18 +181,33 @@ class Calls(WithCluster):
         self.assertEqual(asked["state"], "PENDING")
         refused = dev.call("Grants/Approve", 403, grant_id=asked["id"])
         self.assertEqual(refused["code"], "permission_denied")
-        self.assertEqual(oncall.call("Grants/Approve", grant_id=asked["id"], comment="go ahead")["grant"]["state"], "ACTIVE")
-        self.assertEqual(dev.call("Grants/Get", grant_id=asked["id"])["grant"]["approvals"][0]["approver"], "user:oncall")
-        received = [data for _, kind, data in operator.events("Grants/RevokeAndFollow", {"revoke": {"grant_id": asked["id"], "reason": "found it"}})]
+        self.assertEqual(
+            oncall.call("Grants/Approve", grant_id=asked["id"], comment="go ahead")["grant"]["state"], "ACTIVE"
+        )
+        self.assertEqual(
+            dev.call("Grants/Get", grant_id=asked["id"])["grant"]["approvals"][0]["approver"], "user:oncall"
+        )
+        received = [
+            data
+            for _, kind, data in operator.events(
+                "Grants/RevokeAndFollow", {"revoke": {"grant_id": asked["id"], "reason": "found it"}}
+            )
+        ]
         self.assertEqual(received[-1]["code"], "ok", received)
         self.assertEqual(dev.call("Grants/Get", grant_id=asked["id"])["grant"]["reason"], "found it")
 
     def test_invalid_calls_return_the_same_errors_as_a_node(self):
         console = self.console("dev1")
         for path, body, status, words in (
-                ("Grants/Get", b"{", 400, "JSON"), ("Grants/Get", b"[]", 400, "object"), ("Grants/Get", {"grant": "x"}, 400, "grant"), ("Grants/Request", {"request_id": 7}, 400, "request_id"),
-                ("Grants/Get", {"grant_id": "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z"}, 404, "Check the ID"), ("Grants/Nothing", {}, 404, "no such method"),
-                ("Enforcement/Subscribe", {}, 501, "gRPC"), ("Grants/Get", b" " * 600_000, 413, "too large")):
+            ("Grants/Get", b"{", 400, "JSON"),
+            ("Grants/Get", b"[]", 400, "object"),
+            ("Grants/Get", {"grant": "x"}, 400, "grant"),
+            ("Grants/Request", {"request_id": 7}, 400, "request_id"),
+            ("Grants/Get", {"grant_id": "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z"}, 404, "Check the ID"),
+            ("Grants/Nothing", {}, 404, "no such method"),
+            ("Enforcement/Subscribe", {}, 501, "gRPC"),
+            ("Grants/Get", b" " * 600_000, 413, "too large"),
+        ):
             response = console.ask(f"/lapse.v1.{path}", body)
             self.assertEqual(response.status, status, response.body)
             self.assertIn(words, response.json["message"])
@@ -184,7 +239,10 @@ class Calls(WithCluster):
         files = [self.cluster.dir / name for name in ("mine.pem", "mine.key")]
         put = lambda user: [shutil.copy(source, file) for source, file in zip(self.cluster.pki.files(user), files)]
         put("dev1")
-        environment = self.cluster.environment("dev1") | {"LAPSE_CERTIFICATE": str(files[0]), "LAPSE_KEY": str(files[1])}
+        environment = self.cluster.environment("dev1") | {
+            "LAPSE_CERTIFICATE": str(files[0]),
+            "LAPSE_KEY": str(files[1]),
+        }
         console = self.enterContext(Console(self.cluster.dir, environment, name="console-renewed")).log_in()
         self.assertEqual(console.info()["name"], "user:dev1")
         put("dev2")
@@ -193,7 +251,11 @@ class Calls(WithCluster):
     def test_evidence_and_reports_as_pages_and_as_documents(self):
         grant = self.cluster.request_active(resource="db/prod/evidence")
         console = self.console("operator")
-        for path in (f"/console/evidence/{grant.id}", "/console/report?from=-1h", "/console/who?resource=db/prod/*&from=-1h"):
+        for path in (
+            f"/console/evidence/{grant.id}",
+            "/console/report?from=-1h",
+            "/console/who?resource=db/prod/*&from=-1h",
+        ):
             page = console.ask(path)
             self.assertEqual((page.status, page.headers["Content-Type"]), (200, "text/html; charset=utf-8"), page.body)
             style = page.body.split("<style>")[1].split("</style>")[0]
@@ -203,10 +265,16 @@ class Calls(WithCluster):
             document = console.ask(path + ("&" if "?" in path else "?") + "format=json")
             self.assertEqual(document.headers["Content-Type"], "application/json")
             self.assertTrue(document.json)
-        self.assertEqual(console.ask("/console/evidence/01JD8Z5M3N0V6Q2R4T8W9X1Y7Z").json,
-                         {"code": "not_found", "message": "there is no record of this grant: check the ID"})
-        for path, status, words in (("/console/evidence/--help", 400, ""),
-                                    ("/console/report?from=yesterday", 400, "--from"), ("/console/report?from=%E9", 400, "--from"), ("/console/who", 400, "?resource=")):
+        self.assertEqual(
+            console.ask("/console/evidence/01JD8Z5M3N0V6Q2R4T8W9X1Y7Z").json,
+            {"code": "not_found", "message": "there is no record of this grant: check the ID"},
+        )
+        for path, status, words in (
+            ("/console/evidence/--help", 400, ""),
+            ("/console/report?from=yesterday", 400, "--from"),
+            ("/console/report?from=%E9", 400, "--from"),
+            ("/console/who", 400, "?resource="),
+        ):
             refused = console.ask(path)
             self.assertEqual(refused.status, status, refused.body)
             self.assertIn(words, refused.json["message"])
@@ -245,7 +313,9 @@ class Events(WithCluster):
             self.cluster.leader()
             last = self.cluster.request_active(others[0])
             for tab in tabs:
-                self.assertEqual(self.revisions_until(tab, last.revision), list(range(first.revision + 1, last.revision + 1)))
+                self.assertEqual(
+                    self.revisions_until(tab, last.revision), list(range(first.revision + 1, last.revision + 1))
+                )
             first = last
             node.start()
             self.cluster.wait_ready()
@@ -262,12 +332,22 @@ class Events(WithCluster):
         self.assertEqual((id, int(begun["created"]["revision"])), (f"{begun['epoch']}-{last.revision}", last.revision))
         more = self.cluster.request_active()
         self.revisions_until(first, more.revision)
-        for place, id, revision in (({}, f"{begun['epoch']}-{more.revision}", more.revision), ({"epoch": begun["epoch"], "revision": last.revision}, None, last.revision)):
+        for place, id, revision in (
+            ({}, f"{begun['epoch']}-{more.revision}", more.revision),
+            ({"epoch": begun["epoch"], "revision": last.revision}, None, last.revision),
+        ):
             joined = console.events("Grants/Watch", place)
             self.enterContext(contextlib.closing(joined))
-            self.assertEqual(next(joined), (id, "message", {"epoch": begun["epoch"], "created": {"revision": str(revision)}}))
+            self.assertEqual(
+                next(joined), (id, "message", {"epoch": begun["epoch"], "created": {"revision": str(revision)}})
+            )
         self.assertEqual(self.revisions_until(joined, more.revision), list(range(last.revision + 1, more.revision + 1)))
-        snapshot = [list(data)[-1] for _, _, data in itertools.takewhile(lambda received: "snapshot_end" not in received[2], console.events("Grants/Watch", {"snapshot": True}))]
+        snapshot = [
+            list(data)[-1]
+            for _, _, data in itertools.takewhile(
+                lambda received: "snapshot_end" not in received[2], console.events("Grants/Watch", {"snapshot": True})
+            )
+        ]
         self.assertIn("snapshot_grant", snapshot)
 
     def test_a_tab_resumes_after_its_last_event(self):
@@ -277,7 +357,9 @@ class Events(WithCluster):
         last = self.cluster.request_active()
         for place in ({"last": f"{epoch}-{first.revision}"}, {"message": {"epoch": epoch, "revision": first.revision}}):
             events = console.events("Grants/Watch", **place)
-            self.assertEqual(self.revisions_until(events, last.revision), list(range(first.revision + 1, last.revision + 1)))
+            self.assertEqual(
+                self.revisions_until(events, last.revision), list(range(first.revision + 1, last.revision + 1))
+            )
             events.close()
         beyond = console.events("Grants/Watch", last=f"{epoch + 1}-1")
         self.assertEqual([list(data)[-1] for _, _, data in itertools.islice(beyond, 2)], ["created", "resync"])
@@ -285,8 +367,13 @@ class Events(WithCluster):
     def test_records_of_the_audit_log_are_streamed(self):
         console = self.console("operator")
         grant = self.cluster.request_active()
-        received = [data for _, _, data in console.events("Audit/Tail", {"from_revision": 1, "to_revision": grant.revision})]
-        self.assertEqual([int(data["record"]["revision"]) for data in received if "record" in data], list(range(1, grant.revision + 1)))
+        received = [
+            data for _, _, data in console.events("Audit/Tail", {"from_revision": 1, "to_revision": grant.revision})
+        ]
+        self.assertEqual(
+            [int(data["record"]["revision"]) for data in received if "record" in data],
+            list(range(1, grant.revision + 1)),
+        )
         self.assertEqual(received[-1], {"code": "ok", "message": ""})
 
     def test_the_console_exits_cleanly_while_a_stream_is_open(self):
@@ -299,7 +386,9 @@ class Events(WithCluster):
 class Logins(unittest.TestCase):
     def test_an_expired_login_is_reported_and_a_new_login_is_picked_up(self):
         issuer, cluster = self.enterContext(Issuer()), self.enterContext(LoginCluster())
-        cluster.apply_issuer(issuer, certificate="4s")  # This lifetime is so short that the certificate is renewed almost immediately.
+        cluster.apply_issuer(
+            issuer, certificate="4s"
+        )  # This lifetime is so short that the certificate is renewed almost immediately.
         cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         issuer.people["dev1"] = {"preferred_username": "dev1"}
         issuer.person, dev = "dev1", Person(cluster, "dev1")
@@ -308,14 +397,23 @@ class Logins(unittest.TestCase):
         info = console.info()
         self.assertEqual((info["name"], info["logged_in"], info["profile"]), ("user:dev1", True, "127.0.0.1"))
         self.assertGreater(info["login_ends_ms"], info["certificate_expires_ms"])
-        eventually("the certificate is renewed", lambda: console.ask("/console/info").json["certificate_expires_ms"] > info["certificate_expires_ms"])
+        eventually(
+            "the certificate is renewed",
+            lambda: console.ask("/console/info").json["certificate_expires_ms"] > info["certificate_expires_ms"],
+        )
         console.call("Grants/List")
 
         issuer.refuses = "invalid_grant"
-        refused = eventually("the login ends", lambda: (response := console.ask("/lapse.v1.Grants/List", {})).status != 200 and response)
-        self.assertEqual((refused.status, refused.json["code"], refused.headers["WWW-Authenticate"]), (401, "unauthenticated", None))
+        refused = eventually(
+            "the login ends", lambda: (response := console.ask("/lapse.v1.Grants/List", {})).status != 200 and response
+        )
+        self.assertEqual(
+            (refused.status, refused.json["code"], refused.headers["WWW-Authenticate"]), (401, "unauthenticated", None)
+        )
         self.assertIn("lapse login --profile 127.0.0.1", refused.json["message"])
-        eventually("the page can show the problem", lambda: console.ask("/console/info").json.get("problem") == refused.json)
+        eventually(
+            "the page can show the problem", lambda: console.ask("/console/info").json.get("problem") == refused.json
+        )
 
         issuer.refuses = None
         with alone():

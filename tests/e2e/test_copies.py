@@ -63,7 +63,11 @@ class Copies(unittest.TestCase):
         self.assertEqual(node.start().wait_exit(), REFUSED)
         self.assertIn("has seen a newer state of this data directory", node.log())
         for other in self.cluster.alive():
-            self.assertFalse(self.cluster.grants("operator", "Check", other, subject=principal("dev1"), resource=grant.resource, action="read").allowed)
+            self.assertFalse(
+                self.cluster.grants(
+                    "operator", "Check", other, subject=principal("dev1"), resource=grant.resource, action="read"
+                ).allowed
+            )
         shutil.rmtree(node.dir)
         shutil.move(newest, node.dir)  # Restore the original files.
         self.restart(node)

@@ -11,7 +11,19 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "servers"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "databases"))
 
-from harness import DOMAIN, LAPSE, LAPSED, Cluster, Node, eventually, free_ports, load_tests, principal, run, spiffe_id  # noqa: E402, F401
+from harness import (
+    DOMAIN,
+    LAPSE,
+    LAPSED,
+    Cluster,
+    Node,
+    eventually,
+    free_ports,
+    load_tests,
+    principal,
+    run,
+    spiffe_id,
+)  # noqa: E402, F401
 from postgres import Postgres, Session, programs  # noqa: E402
 from proxies import Process, fetch  # noqa: E402
 import test_proxy  # noqa: E402
@@ -21,11 +33,12 @@ LOGIN_END_OID = "2.25.276240262015322445480800813079893595891.2"
 
 class Agent(Process):
     def __init__(self, cluster, name, seeds, stores_state=False, settings="", point="", scope="db/*"):
-        self.port, = free_ports(1)
+        (self.port,) = free_ports(1)
         certificate, key, ca = cluster.pki.files("proxy1")
         self.state = cluster.dir / f"{name}-state"
         config = cluster.dir / f"{name}.conf"
-        config.write_text(f"""[cluster]
+        config.write_text(
+            f"""[cluster]
 endpoints = {",".join(node.endpoint for node in seeds)}
 certificate = {certificate}
 key = {key}
@@ -38,7 +51,8 @@ scope = {scope}
 {f"state-directory = {self.state}" if stores_state else ""}
 [http]
 listen = 127.0.0.1:{self.port}
-""")
+"""
+        )
         super().__init__(name, cluster.dir, LAPSE, "agent", "--config", config)
 
     def verdict(self, resource="db/prod/orders", **fields):
@@ -70,8 +84,10 @@ class Seeds(Case):
         learner = self.agent(cluster, "learner", [seed], stores_state=True)
         fixed = self.agent(cluster, "fixed", [seed], settings="discover-endpoints = no")
         environment = cluster.environment("auditor") | {"LAPSE_ENDPOINTS": seed.endpoint}
-        eventually("the seed knows all endpoints", lambda: all(
-            member.endpoint for member in cluster.call("outsider", "Cluster", "ListMembers", seed).members))
+        eventually(
+            "the seed knows all endpoints",
+            lambda: all(member.endpoint for member in cluster.call("outsider", "Cluster", "ListMembers", seed).members),
+        )
         run(LAPSE, "list", env=environment)
         for agent in learner, fixed:
             agent.wait_for("NO_GRANT")
@@ -82,8 +98,13 @@ class Seeds(Case):
         fixed.wait_for("STALE")
         self.assertIn(grant, run(LAPSE, "list", env=environment).stdout)
         # Both commands use only the seed node: --endpoints disables discovery, and an empty cache has no other members.
-        for arguments, more in (["--endpoints", seed.endpoint], {}), ([], {"XDG_CACHE_HOME": str(cluster.dir / "empty")}):
-            self.assertEqual(run(LAPSE, "list", "--timeout", "500ms", *arguments, env=environment | more, check=False).returncode, 4)
+        for arguments, more in (["--endpoints", seed.endpoint], {}), (
+            [],
+            {"XDG_CACHE_HOME": str(cluster.dir / "empty")},
+        ):
+            self.assertEqual(
+                run(LAPSE, "list", "--timeout", "500ms", *arguments, env=environment | more, check=False).returncode, 4
+            )
 
         learner.stop()
         learner.start().wait_for("ALLOWS")
@@ -93,10 +114,26 @@ class Seeds(Case):
         removed, unlisted = cluster.followers()
         environment = {"LAPSE_ENDPOINTS": f"{removed.endpoint},{cluster.leader().endpoint}"}
         self.remove(cluster, removed)
-        cluster.lapse("dev1", "check", principal("dev1"), "db/only/here", "read", "--endpoints", unlisted.endpoint, code=2)
+        cluster.lapse(
+            "dev1", "check", principal("dev1"), "db/only/here", "read", "--endpoints", unlisted.endpoint, code=2
+        )
         self.assertIn(f"by node {unlisted.id}", run(LAPSE, "why", env=cluster.environment("dev1") | environment).stdout)
-        check = run(LAPSE, "cluster", "check", "--output", "json", "--timeout", "5s", env=cluster.environment("operator") | environment, check=False)
-        results = {each["target"]: each["result"] for each in map(json.loads, check.stdout.splitlines()) if each["check"] == "node"}
+        check = run(
+            LAPSE,
+            "cluster",
+            "check",
+            "--output",
+            "json",
+            "--timeout",
+            "5s",
+            env=cluster.environment("operator") | environment,
+            check=False,
+        )
+        results = {
+            each["target"]: each["result"]
+            for each in map(json.loads, check.stdout.splitlines())
+            if each["check"] == "node"
+        }
         self.assertEqual((results[removed.endpoint], results[unlisted.endpoint]), ("warning", "ok"))
 
     def test_an_advertised_address_that_leads_to_another_cluster_is_not_used(self):
@@ -141,9 +178,15 @@ class RemovedNode(Case):
         informed = self.agent(cluster, "informed", [removed], stores_state=True)
         informed.wait_for("NO_GRANT")
         self.remove(cluster, removed)
-        eventually("the agent has stored the removal", lambda: f"removed {removed.id}\n" in (informed.state / "members").read_text())
+        eventually(
+            "the agent has stored the removal",
+            lambda: f"removed {removed.id}\n" in (informed.state / "members").read_text(),
+        )
         informed.stop()
-        for name in "history.json", "audit-head.json":  # Remove these files, because the agent could also detect the fake cluster from them.
+        for name in (
+            "history.json",
+            "audit-head.json",
+        ):  # Remove these files, because the agent could also detect the fake cluster from them.
             (informed.state / name).unlink(missing_ok=True)
 
         self.impersonate(cluster, removed)
@@ -157,9 +200,12 @@ class RemovedNode(Case):
         def status(agent):
             self.assertIn(agent.verdict(), (None, "STARTING"))
             return fetch(agent.port, "/readyz")[2] + agent.log()
+
         eventually("the poll fails", lambda: "1 of 3 configured endpoints agree, and 2 must" in status(fresh))
         eventually("the cause is logged", lambda: "cannot start yet" in fresh.log())
-        eventually("the node is rejected", lambda: f"node {removed.id} was removed from the cluster" in status(informed))
+        eventually(
+            "the node is rejected", lambda: f"node {removed.id} was removed from the cluster" in status(informed)
+        )
 
         for node in cluster.nodes:
             node.start()
@@ -170,13 +216,23 @@ class RemovedNode(Case):
         cluster = self.enterContext(Cluster())
         leader, (removed, needed) = cluster.leader(), cluster.followers()
         needed.process.send_signal(signal.SIGSTOP)
-        unconfirmed = cluster.lapse("operator", "cluster", "remove-node", removed.id, "--endpoints", leader.endpoint, "--timeout", "2s", code=None)
+        unconfirmed = cluster.lapse(
+            "operator",
+            "cluster",
+            "remove-node",
+            removed.id,
+            "--endpoints",
+            leader.endpoint,
+            "--timeout",
+            "2s",
+            code=None,
+        )
         needed.process.send_signal(signal.SIGCONT)
         self.assertNotEqual(unconfirmed.returncode, 0, unconfirmed.stdout)
 
     def test_a_point_accepts_a_node_that_was_added_while_it_was_stopped(self):
         cluster = self.enterContext(Cluster(nodes=1))
-        first, = cluster.nodes
+        (first,) = cluster.nodes
         second = Node(cluster, 2, free_ports(3))
         agent = self.agent(cluster, "agent", [first], stores_state=True)
         agent.wait_for("NO_GRANT")
@@ -188,16 +244,41 @@ class RemovedNode(Case):
         cluster.lapse("operator", "cluster", "add-node", 2, f"127.0.0.1:{second.peer_port}")
         agent = self.agent(cluster, "agent", [second], stores_state=True)
         agent.wait_for("NO_GRANT")
-        eventually("the agent has stored both members", lambda: (agent.state / "members").read_text().count("\nmember ") == 2)
+        eventually(
+            "the agent has stored both members", lambda: (agent.state / "members").read_text().count("\nmember ") == 2
+        )
 
     def forge(self, pki, node_id):
         """Signs a login of dev1 with the node's signer, and returns the name of its files."""
         name, signer = f"signed-by-{node_id}", pki.dir / f"login-signer-{node_id}"
         end = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(hours=1)
-        extensions = [f"subjectAltName=URI:{spiffe_id('dev1')}", "basicConstraints=critical,CA:FALSE", "extendedKeyUsage=clientAuth",
-                      f"{LOGIN_END_OID}=ASN1:GENERALIZEDTIME:{end:%Y%m%d%H%M%SZ}"]
-        run("openssl", "req", "-x509", "-config", "/dev/null", "-subj", "/O=test", "-newkey", "ed25519", "-nodes", "-keyout", pki.dir / f"{name}.key",
-            "-out", pki.dir / f"{name}.pem", "-CA", f"{signer}.pem", "-CAkey", f"{signer}.key", *(word for each in extensions for word in ("-addext", each)))
+        extensions = [
+            f"subjectAltName=URI:{spiffe_id('dev1')}",
+            "basicConstraints=critical,CA:FALSE",
+            "extendedKeyUsage=clientAuth",
+            f"{LOGIN_END_OID}=ASN1:GENERALIZEDTIME:{end:%Y%m%d%H%M%SZ}",
+        ]
+        run(
+            "openssl",
+            "req",
+            "-x509",
+            "-config",
+            "/dev/null",
+            "-subj",
+            "/O=test",
+            "-newkey",
+            "ed25519",
+            "-nodes",
+            "-keyout",
+            pki.dir / f"{name}.key",
+            "-out",
+            pki.dir / f"{name}.pem",
+            "-CA",
+            f"{signer}.pem",
+            "-CAkey",
+            f"{signer}.key",
+            *(word for each in extensions for word in ("-addext", each)),
+        )
         with open(pki.dir / f"{name}.pem", "a") as chain:
             chain.write(signer.with_suffix(".pem").read_text())
         return name
@@ -228,6 +309,7 @@ class RemovedNode(Case):
 
         def is_connected(opened):
             return self.server.sql(f"select count(*) from pg_stat_activity where pid = {opened.pid}") == "1"
+
         certificates = {person: pki.files(person)[0].read_text() for person in (stolen, valid)}
         sessions = {person: session(person) for person in (stolen, valid)}
         agent.wait_for("ALLOWS", certificate=certificates[stolen])
@@ -239,8 +321,11 @@ class RemovedNode(Case):
         agent.wait_for("ALLOWS", certificate=certificates[valid])
         self.assertEqual(sessions[valid].ask("select 1"), "1")
         kept.process.send_signal(signal.SIGHUP)
-        eventually("the node rejects it, too", lambda: f"signed by node {removed.id}, which is not a member" in cluster.lapse(
-            stolen, "list", "--endpoints", kept.endpoint, "--timeout", "1s", code=None).stderr)
+        eventually(
+            "the node rejects it, too",
+            lambda: f"signed by node {removed.id}, which is not a member"
+            in cluster.lapse(stolen, "list", "--endpoints", kept.endpoint, "--timeout", "1s", code=None).stderr,
+        )
 
 
 if __name__ == "__main__":

@@ -35,46 +35,76 @@ class DocumentsTest(unittest.TestCase):
     def test_the_quickstart_closes_an_open_connection_and_its_evidence_says_enforced(self):
         work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-e2e-")))
         work.chmod(0o755)
-        env = {**os.environ, "LAPSE_BUILD": str(harness.BUILD), "LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s", "XDG_CONFIG_HOME": str(work)}
+        env = {
+            **os.environ,
+            "LAPSE_BUILD": str(harness.BUILD),
+            "LAPSE_PORT": str(ports_in_a_row()),
+            "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s",
+            "XDG_CONFIG_HOME": str(work),
+        }
         self.addCleanup(harness.run, DEV_CLUSTER, "stop", work / "cluster", env=env, check=False)
         output = harness.run(ROOT / "scripts/quickstart", "--dir", work / "cluster", env=env).stdout
-        self.assertRegex(output, r"(?s)connections at the service: 1\n.*lapse revoke, which returns after.*connections at the service: 0\n")
+        self.assertRegex(
+            output,
+            r"(?s)connections at the service: 1\n.*lapse revoke, which returns after.*connections at the service: 0\n",
+        )
         evidence = (work / "cluster/evidence.txt").read_text()
         self.assertRegex(evidence, r"(?s)orders-feed: ENFORCED.*Enforcement +PRESENT")
         self.assertNotRegex(output + evidence, "NOT.ENDED")
         if postgres.programs():
             self.assertRegex(output, r"Sessions at the server: 1\n.*Sessions at the server: 0\n")
-        self.assertLessEqual(len(output.splitlines()), 45, "the limit is 60 lines, and a first run needs up to 15 to install and build")
+        self.assertLessEqual(
+            len(output.splitlines()), 45, "the limit is 60 lines, and a first run needs up to 15 to install and build"
+        )
 
         def without_values(text):
             return re.sub(r"\b[0-9A-Z]{26}\b|\d+|(?<=curl: ).*", "N", text).splitlines()
+
         for line in without_values(documents.block("README.md", "== A revocation closes")):
             self.assertIn(line, without_values(output), "the README's transcript is out of date")
 
         *_, open_console, _, stop_cluster = output.splitlines()
-        with subprocess.Popen(["bash", "-c", f"{open_console} --no-browser --listen 127.0.0.1:0"], env=env, stderr=subprocess.PIPE, text=True,
-                              start_new_session=True) as console:
+        with subprocess.Popen(
+            ["bash", "-c", f"{open_console} --no-browser --listen 127.0.0.1:0"],
+            env=env,
+            stderr=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        ) as console:
             try:
                 address = re.search(r"http://\S+", console.stderr.readline())[0]
                 self.assertIn("<title>", harness.run("curl", "-fsS", "--noproxy", "*", address).stdout)
             finally:
                 os.killpg(console.pid, signal.SIGTERM)
         harness.run("bash", "-c", stop_cluster, env=env)
-        status = harness.run(DEV_CLUSTER, "status", work / "cluster", env=env | {"LAPSE_TIMEOUT": "100ms"}, check=False).stdout
+        status = harness.run(
+            DEV_CLUSTER, "status", work / "cluster", env=env | {"LAPSE_TIMEOUT": "100ms"}, check=False
+        ).stdout
         self.assertEqual(status.count("not running"), 3)
 
     def test_tutorial(self):
         reader = Reader(self, "docs/getting-started/tutorial.md", nodes=3)
         cluster, (agent, service, proxy) = reader.dir / "cluster", free_ports(3)
         ports = {"7400": 0, "7402": 2, "7410": 10, "7420": 20}
-        ports = {shown: int(reader.env["LAPSE_PORT"]) + offset for shown, offset in ports.items()} | {"7480": agent, "8000": service, "8443": proxy}
-        reader.commands = [re.sub(rf"\b({'|'.join(ports)})\b", lambda port: str(ports[port[0]]), command) for command in reader.commands]
+        ports = {shown: int(reader.env["LAPSE_PORT"]) + offset for shown, offset in ports.items()} | {
+            "7480": agent,
+            "8000": service,
+            "8443": proxy,
+        }
+        reader.commands = [
+            re.sub(rf"\b({'|'.join(ports)})\b", lambda port: str(ports[port[0]]), command)
+            for command in reader.commands
+        ]
         for name in "scripts", "docs":
             (reader.work / name).symlink_to(ROOT / name)
         # Each command runs in a new shell, so the test supplies the variables and the function of the first two commands.
         self.assertIn('DIR="$PWD/run/quickstart"', reader.take("export PATH="))
-        reader.values |= {"DIR": str(cluster), "no_proxy": "127.0.0.1", "LAPSE_AGENT": f"http://127.0.0.1:{agent}",
-                          "BASH_FUNC_lapse_as%%": reader.take("lapse_as()").removeprefix("lapse_as")}
+        reader.values |= {
+            "DIR": str(cluster),
+            "no_proxy": "127.0.0.1",
+            "LAPSE_AGENT": f"http://127.0.0.1:{agent}",
+            "BASH_FUNC_lapse_as%%": reader.take("lapse_as()").removeprefix("lapse_as"),
+        }
 
         def start_job(start):
             self.assertTrue(reader.commands[0].endswith(" &"), reader.commands[0])
@@ -83,33 +113,52 @@ class DocumentsTest(unittest.TestCase):
 
         def count_connections():
             return len(harness.run("ss", "-Htn", "state", "established", f"sport = :{service}").stdout.splitlines())
+
         self.assertIn("leader", reader.does("lapse_as operator cluster status").lower())
         reader.does("cat")
         reader.does("mkdir")
         start_job("lapse agent")
         points = reader.take("lapse_as operator points")
-        eventually("the agent registers", lambda: re.search(r"^tutorial ", reader.shell("operator", points, code=None), re.M))
+        eventually(
+            "the agent registers", lambda: re.search(r"^tutorial ", reader.shell("operator", points, code=None), re.M)
+        )
         start_job("/usr/bin/python3 docs/examples/order_feed.py")
         reader.does("lapse pki issue")
         start_job("/usr/bin/python3 docs/examples/tcp_proxy.py")
         reader.does("cat")
         download = reader.take("curl") + " --max-time 2"
-        denied = eventually("the proxy closes the connection", lambda: re.search(r"(?s).*curl: \((52|55|56)\).*", reader.shell("dev1", download, code=None)))
+        denied = eventually(
+            "the proxy closes the connection",
+            lambda: re.search(r"(?s).*curl: \((52|55|56)\).*", reader.shell("dev1", download, code=None)),
+        )
         self.assertNotIn("order 4711", denied[0])
 
-        reader.values["GRANT"] = re.search(r"\b[0-9A-Z]{26}\b", reader.shell("operator", reader.take("GRANT=") + "; echo $GRANT"))[0]
+        reader.values["GRANT"] = re.search(
+            r"\b[0-9A-Z]{26}\b", reader.shell("operator", reader.take("GRANT=") + "; echo $GRANT")
+        )[0]
         reader.does("lapse_as oncall approve")
         eventually("the proxy admits dev1", lambda: "order 4711" in reader.shell("dev1", download, code=None))
         curl_output, feed = start_job("curl"), cluster / "feed.txt"
-        eventually("only the download is open", lambda: feed.exists() and "order 4711" in feed.read_text() and count_connections() == 1)
+        eventually(
+            "only the download is open",
+            lambda: feed.exists() and "order 4711" in feed.read_text() and count_connections() == 1,
+        )
         reader.does("lapse_as operator revoke")
         self.assertEqual(count_connections(), 0)
         eventually("curl reports an error", lambda: "curl: (" in curl_output())
 
         metrics, logs = reader.take("curl"), reader.take("grep")
-        eventually("the metric counts the revocation", lambda: re.search(r"^lapse_grants_revoked_total 1$", reader.shell("operator", metrics), re.M))
-        same_revision = r"(?s)node\d\.log:[^\n]*Grants/Revoke[^\n]* revision=(\d+)\b.*tutorial\.log:[^\n]* revision=\1\b"
-        eventually("a node and the agent log the same revision", lambda: re.search(same_revision, reader.shell("operator", logs, code=None)))
+        eventually(
+            "the metric counts the revocation",
+            lambda: re.search(r"^lapse_grants_revoked_total 1$", reader.shell("operator", metrics), re.M),
+        )
+        same_revision = (
+            r"(?s)node\d\.log:[^\n]*Grants/Revoke[^\n]* revision=(\d+)\b.*tutorial\.log:[^\n]* revision=\1\b"
+        )
+        eventually(
+            "a node and the agent log the same revision",
+            lambda: re.search(same_revision, reader.shell("operator", logs, code=None)),
+        )
         self.assertIn("tutorial: ENFORCED", reader.does("lapse_as auditor evidence"))
         reader.does("scripts/dev-cluster stop")
         reader.is_through()
@@ -119,9 +168,13 @@ class DocumentsTest(unittest.TestCase):
         point, orders = reader.point(), ("user:dev1", "db/prod/orders", "read")
 
         pki = reader.dir / "cluster" / "pki"
-        add = reader.take("lapse profile add").replace("lapse1.example.org:7400,lapse2.example.org:7400", reader.endpoints)
+        add = reader.take("lapse profile add").replace(
+            "lapse1.example.org:7400,lapse2.example.org:7400", reader.endpoints
+        )
         reader.shell("dev1", re.sub(r" (\w+\.(pem|key))", rf" {pki}/\1", add))
-        self.assertIn("user:dev1", reader.shell("oncall", reader.take("lapse whoami").replace("whoami", "whoami --profile prod")))
+        self.assertIn(
+            "user:dev1", reader.shell("oncall", reader.take("lapse whoami").replace("whoami", "whoami --profile prod"))
+        )
 
         reader.values["GRANT"] = re.search(r"\b[0-9A-Z]{26}\b", reader.does("lapse request", "dev1"))[0]
         self.denied(point, *orders)
@@ -141,7 +194,12 @@ class DocumentsTest(unittest.TestCase):
         (reader.work / "migrate").write_text("#!/bin/sh\necho $LAPSE_GRANT >migrated\n")
         (reader.work / "migrate").chmod(0o700)
         reader.begins("lapse run", "dev1")
-        asked = eventually("the request is pending", lambda: reader.shell("operator", "lapse list --state PENDING --resource db/prod/orders --output id").strip())
+        asked = eventually(
+            "the request is pending",
+            lambda: reader.shell(
+                "operator", "lapse list --state PENDING --resource db/prod/orders --output id"
+            ).strip(),
+        )
         reader.shell("oncall", f"lapse approve {asked}")
         eventually("the grant is completed when the program exits", lambda: reader.state(asked) == "COMPLETED")
         self.assertEqual((reader.work / "migrated").read_text().strip(), asked)
@@ -151,7 +209,11 @@ class DocumentsTest(unittest.TestCase):
 
         reader.does("lapse policy example")
         reader.does("lapse policy apply")
-        reader.shell("dev1", "lapse request --resource db/prod/orders --action read --duration 15m --reason 'without a ticket'", code=5)
+        reader.shell(
+            "dev1",
+            "lapse request --resource db/prod/orders --action read --duration 15m --reason 'without a ticket'",
+            code=5,
+        )
         reader.shell("operator", "lapse cluster roles set user:oncall approver requester")
         reader.does("lapse request --break-glass", "oncall")
         self.permitted(point, "user:oncall", "db/prod/orders", "read")
@@ -172,7 +234,10 @@ class DocumentsTest(unittest.TestCase):
         reader.values["BROWSER"] = str(browser)
         reader.commands[0] += f" --listen 127.0.0.1:{port}"
         output = reader.begins("lapse console", "dev1")
-        opened = eventually("the browser opens", lambda: (reader.work / "opened").exists() and (reader.work / "opened").read_text().strip())
+        opened = eventually(
+            "the browser opens",
+            lambda: (reader.work / "opened").exists() and (reader.work / "opened").read_text().strip(),
+        )
         self.assertIn(opened.removeprefix("file://"), output())
         self.assertIn(f"http://127.0.0.1:{port}/#login=", pathlib.Path(opened.removeprefix("file://")).read_text())
         reader.is_through()
@@ -192,8 +257,13 @@ class DocumentsTest(unittest.TestCase):
         reader.values["GRANT"] = reader.grant("dev1", "db/prod/stock")
         revision = json.loads(reader.does("lapse revoke"))["revision"]
         path = reader.dir / "cluster" / "node1.log"
-        log = eventually("the logging thread has written the line", lambda: "INC-4711" in (log := path.read_text()) and log)
-        self.assertRegex(log, f"changed request_id=INC-4711 principal=user:operator method=Grants/Revoke code=OK ms=.* revision={revision} ")
+        log = eventually(
+            "the logging thread has written the line", lambda: "INC-4711" in (log := path.read_text()) and log
+        )
+        self.assertRegex(
+            log,
+            f"changed request_id=INC-4711 principal=user:operator method=Grants/Revoke code=OK ms=.* revision={revision} ",
+        )
         reader.is_through()
 
     def test_backup_and_upgrade(self):
@@ -201,7 +271,10 @@ class DocumentsTest(unittest.TestCase):
         reader.grant("dev1", "db/prod/orders")
         reader.shell("operator", f"lapse revoke {reader.grant('dev1', 'db/prod/stock')} --reason 'no longer needed'")
         reader.does("lapse cluster backup lapse.backup")
-        self.assertIn("1 in force", harness.run(harness.LAPSED, *reader.take("lapsed inspect").split()[1:], cwd=reader.work).stdout)
+        self.assertIn(
+            "1 in force",
+            harness.run(harness.LAPSED, *reader.take("lapsed inspect").split()[1:], cwd=reader.work).stdout,
+        )
         reader.does("lapse audit export", "auditor")
         self.assertIn("db/prod/orders", (reader.work / "since.jsonl").read_text())
         reader.commands.append(next(documents.commands(documents.block("docs/operations/upgrade.md", "--dry-run"))))
@@ -232,7 +305,9 @@ class DocumentsTest(unittest.TestCase):
 
         reader.does("lapse offboard user:dev2")
         self.denied(point, "user:dev2", "db/prod/stock")
-        reader.shell("dev2", "lapse request --resource db/prod/stock --action connect --duration 15m --reason 'is back'", code=2)
+        reader.shell(
+            "dev2", "lapse request --resource db/prod/stock --action connect --duration 15m --reason 'is back'", code=2
+        )
 
         # Each case uses a separate resource, because access remains if another grant allows it.
         def ends(resource, more, subject="user:dev1"):
@@ -240,14 +315,21 @@ class DocumentsTest(unittest.TestCase):
             self.permitted(point, subject, resource)
             reader.does("lapse revoke")
             self.denied(point, subject, resource)
+
         ends("db/ticket", "--ticket INC-1")
         ends("db/approver", "")
         reader.shell("operator", "lapse policy example >production.yaml; lapse policy apply production.yaml")
-        reader.values["VERSION"] = str(json.loads(reader.shell("operator", "lapse policy list --output json").splitlines()[0])["version"])
+        reader.values["VERSION"] = str(
+            json.loads(reader.shell("operator", "lapse policy list --output json").splitlines()[0])["version"]
+        )
         ends("db/prod/version", "--ticket INC-2")
         # The remaining cases request access for other subjects.
         reader.shell("operator", "lapse policy remove production && lapse policy remove starter --last")
-        ends("db/binding", "--subject spiffe://dev.lapse/ci/deploy --bind-spiffe-id spiffe://dev.lapse/ci/deploy", "spiffe://dev.lapse/ci/deploy")
+        ends(
+            "db/binding",
+            "--subject spiffe://dev.lapse/ci/deploy --bind-spiffe-id spiffe://dev.lapse/ci/deploy",
+            "spiffe://dev.lapse/ci/deploy",
+        )
         ends("db/label", "--label team=blue")
         reader.is_through()
 
@@ -258,23 +340,36 @@ class DocumentsTest(unittest.TestCase):
         reader.point("edge1", "web/*", "edge1")
         other = Point(reader, "edge2", "db/*", "edge1").begin()
         self.addCleanup(other.stop)
-        eventually("the point is rejected for its scope", lambda: "not an enforcer for the entire scope" in other.log_path.read_text())
+        eventually(
+            "the point is rejected for its scope",
+            lambda: "not an enforcer for the entire scope" in other.log_path.read_text(),
+        )
         self.assertFalse(other.is_ready())
 
         point = reader.point()
         reader.grant("dev1", "db/prod/orders", action="read")
         self.permitted(point, "user:dev1", "db/prod/orders", "read")
-        response = json.loads(reader.shell("dev1", reader.take("curl").replace("127.0.0.1:7480", f"127.0.0.1:{point.port}")))
+        response = json.loads(
+            reader.shell("dev1", reader.take("curl").replace("127.0.0.1:7480", f"127.0.0.1:{point.port}"))
+        )
         shown = json.loads(documents.block(reader.path, '{"decision":true'))
         self.assertTrue(response["decision"])
-        self.assertEqual({key: type(value) for key, value in response["context"].items()}, {key: type(value) for key, value in shown["context"].items()})
+        self.assertEqual(
+            {key: type(value) for key, value in response["context"].items()},
+            {key: type(value) for key, value in shown["context"].items()},
+        )
         self.assertEqual(response["context"]["subject"], shown["context"]["subject"])
         reader.is_through()
 
     def test_policies(self):
         reader = Reader(self, "docs/guides/policies.md")
-        reader.shell("dev1", "git init -q . && git -c user.name=dev1 -c user.email=dev1@corp.example commit -q --allow-empty -m policies")
-        request = "lapse request --resource db/prod/orders --action read --duration 15m --reason 'a slow query' --output id"
+        reader.shell(
+            "dev1",
+            "git init -q . && git -c user.name=dev1 -c user.email=dev1@corp.example commit -q --allow-empty -m policies",
+        )
+        request = (
+            "lapse request --resource db/prod/orders --action read --duration 15m --reason 'a slow query' --output id"
+        )
         self.assertIn("lapse policy show starter", reader.shell("dev1", request.replace("15m", "4h"), code=5))
         for command in ("lapse policy show starter", "sed", "lapse policy apply"):
             reader.does(command)
@@ -285,7 +380,10 @@ class DocumentsTest(unittest.TestCase):
         reader.does("lapse policy apply")
         reader.shell("dev1", request, code=5)
         self.assertEqual(reader.state(reader.shell("dev1", f"{request} --ticket INC-1").strip()), "ACTIVE")
-        self.assertIn("policies@" + reader.shell("dev1", "git rev-parse --short HEAD").strip(), reader.does("lapse policy list") + reader.does("lapse policy show"))
+        self.assertIn(
+            "policies@" + reader.shell("dev1", "git rev-parse --short HEAD").strip(),
+            reader.does("lapse policy list") + reader.does("lapse policy show"),
+        )
         # The policy on the page must pass the tests on the page.
         for name, word in (("page.yaml", "- name: no-contractors"), ("page-tests.yaml", "expect: automatic")):
             (reader.work / name).write_text(documents.block(reader.path, word))
@@ -308,15 +406,22 @@ class DocumentsTest(unittest.TestCase):
 
         def tail_shows_grant():
             return reader.grant("dev1", "db/staging/orders") in tail()
+
         eventually("the tail shows the grant", tail_shows_grant)
-        asked = reader.take("lapse audit who").replace("2026-01-01T14:00:00Z", "1h").replace("--to 2026-01-01T15:00:00Z", "")
+        asked = (
+            reader.take("lapse audit who")
+            .replace("2026-01-01T14:00:00Z", "1h")
+            .replace("--to 2026-01-01T15:00:00Z", "")
+        )
         self.assertIn("order 4711 hangs", reader.shell("auditor", asked))
         reader.does("lapse audit who", "auditor")
         self.assertIn("found it", (reader.work / "who.html").read_text())
         for command in ("lapse audit keys", "lapse audit head", "lapse audit export"):
             reader.does(command, "auditor")
         reader.does("lapse audit verify", "auditor")
-        archive = reader.take("lapse audit archive").replace("--before -1d", "--records 5")  # No record in this cluster is a day old.
+        archive = reader.take("lapse audit archive").replace(
+            "--before -1d", "--records 5"
+        )  # No record in this cluster is a day old.
         self.assertIn("audit-archive is complete", reader.shell("auditor", archive))
         self.assertIn("form one chain", reader.does("lapse audit verify", "auditor"))
         self.assertIn("found it", reader.does("lapse evidence", "auditor"))
@@ -344,7 +449,10 @@ class DocumentsTest(unittest.TestCase):
         self.assertGreater(certified["expires_ms"], listed["expires_ms"])
         reader.does("lapse campaign start 2026-q1")
         self.assertIn("2026-q1", reader.does("lapse campaign list"))
-        reader.shell("operator", "lapse eligibility put soon --member user:dev2 --resource host/web1 --expires +7d --reason 'two shifts' --yes")
+        reader.shell(
+            "operator",
+            "lapse eligibility put soon --member user:dev2 --resource host/web1 --expires +7d --reason 'two shifts' --yes",
+        )
         self.assertIn("ENDS_SOON", reader.does("lapse review"))
         reader.values["GRANT"] = reader.grant("dev1", "db/prod/orders", "--bind-network 192.0.2.0/24", action="read")
         reader.does("lapse token", "dev1")
@@ -360,7 +468,10 @@ class DocumentsTest(unittest.TestCase):
             return text.replace("lapse1.example.org:7400", reader.endpoints)
 
         def answer():
-            return json.JSONDecoder().raw_decode(reader.does("curl", "dev1"))[0]["grant"]  # The JSON is followed by curl's progress output.
+            return json.JSONDecoder().raw_decode(reader.does("curl", "dev1"))[0][
+                "grant"
+            ]  # The JSON is followed by curl's progress output.
+
         reader.commands = [here(command) for command in reader.commands]
         reader.does("cat >lapse.curl", "dev1")
         reader.values["GRANT"] = grant = answer()["id"]
@@ -376,6 +487,7 @@ class DocumentsTest(unittest.TestCase):
         def told():
             reader.shell("oncall", f"lapse revoke {reader.grant('dev1', 'db/staging/orders')} --reason 'is it there?'")
             return "EVENT_REVOKED" in ends()
+
         eventually("the program watches", told)
         reader.shell("operator", f"lapse revoke {grant} --reason 'found it'")
         eventually("both watches show the revocation", lambda: grant in ends() and "found it" in watched())
@@ -391,7 +503,11 @@ class DocumentsTest(unittest.TestCase):
         reader.commands.append(f"lapse console --no-browser --listen 127.0.0.1:{port}")
         console = reader.begins("lapse console", "dev1")
         eventually("the console runs", lambda: "#login=" in console())
-        program = documents.block(reader.path, "import requests").replace("7405", str(port)).replace("~/.config", str(reader.dir / "config"))
+        program = (
+            documents.block(reader.path, "import requests")
+            .replace("7405", str(port))
+            .replace("~/.config", str(reader.dir / "config"))
+        )
         (reader.work / "list.py").write_text(program)
         self.assertIn(missed, reader.shell("dev1", "/usr/bin/python3 list.py"))
         reader.is_through()
@@ -400,22 +516,37 @@ class DocumentsTest(unittest.TestCase):
         reader = Reader(self, "docs/guides/probe.md", nodes=3)
         pki = reader.dir / "cluster" / "pki"
         (reader.work / "pki").symlink_to(pki)
-        web = Web(reader.dir, reader.endpoints, [pki / name for name in ("proxy1.pem", "proxy1.key", "ca.pem")], self.addCleanup)
+        web = Web(
+            reader.dir,
+            reader.endpoints,
+            [pki / name for name in ("proxy1.pem", "proxy1.key", "ca.pem")],
+            self.addCleanup,
+        )
         for command in ("lapse pki issue", "lapse cluster roles set", "cat >probe.yaml", "lapse policy apply"):
             reader.does(command)
         file = reader.take("cat >probe.conf")
-        for there, here in {"localhost:7400": reader.endpoints, "localhost:8080": f"127.0.0.1:{web.port}", ":7483": f":{free_ports(1)[0]}"}.items():
+        for there, here in {
+            "localhost:7400": reader.endpoints,
+            "localhost:8080": f"127.0.0.1:{web.port}",
+            ":7483": f":{free_ports(1)[0]}",
+        }.items():
             self.assertIn(there, file)
             file = file.replace(there, here)
         reader.shell("operator", file)
-        self.assertRegex(reader.does("lapse probe"), documents.block(reader.path, "reports: OK").strip().replace("2 ms", r"\d+ ms").replace("5 ms", r"\d+ ms"))
+        self.assertRegex(
+            reader.does("lapse probe"),
+            documents.block(reader.path, "reports: OK").strip().replace("2 ms", r"\d+ ms").replace("5 ms", r"\d+ ms"),
+        )
         self.assertIn("web1", reader.does("lapse barrier", code=7))  # The point cannot terminate open sessions.
         output = reader.does("revision()")
         print(output, flush=True)
         self.assertRegex(output, r"writes: [1-9]\d?\n")
         reader.grant("dev1", "db/prod/orders")  # The starter policy allows this request.
         head = (reader.work / "probe.conf").read_text().partition("[target")[0]
-        for targets in documents.block(reader.path, "[target stock]"), documents.block("docs/man/lapse-probe.5", "[target orders]").partition("[target")[2]:
+        for targets in (
+            documents.block(reader.path, "[target stock]"),
+            documents.block("docs/man/lapse-probe.5", "[target orders]").partition("[target")[2],
+        ):
             (reader.work / "others.conf").write_text(head + ("" if targets.startswith("[") else "[target") + targets)
             self.assertIn("is valid", reader.shell("operator", "lapse probe --config others.conf --check-config"))
         reader.is_through()
@@ -429,27 +560,48 @@ class DocumentsTest(unittest.TestCase):
 
         def here(text, i, ports):
             for shipped, place in {
-                **{f"lapse{n}.example.org:7401": f"127.0.0.1:{nodes[n][1]}" for n in nodes}, "--node-id 1": f"--node-id {i}", "\nid = 1\n": f"\nid = {i}\n",
-                "0.0.0.0:7400": f"127.0.0.1:{ports[0]}", "0.0.0.0:7401": f"127.0.0.1:{ports[1]}", "/etc/lapse/node.": f"{work}/pki/node{i}.",
-                "/etc/lapse/authorities.pem": f"{work}/pki/ca.pem", "/var/lib/lapse": f"{work}/{i}", "/etc/lapse/lapsed.conf": f"{work}/{i}.conf",
+                **{f"lapse{n}.example.org:7401": f"127.0.0.1:{nodes[n][1]}" for n in nodes},
+                "--node-id 1": f"--node-id {i}",
+                "\nid = 1\n": f"\nid = {i}\n",
+                "0.0.0.0:7400": f"127.0.0.1:{ports[0]}",
+                "0.0.0.0:7401": f"127.0.0.1:{ports[1]}",
+                "/etc/lapse/node.": f"{work}/pki/node{i}.",
+                "/etc/lapse/authorities.pem": f"{work}/pki/ca.pem",
+                "/var/lib/lapse": f"{work}/{i}",
+                "/etc/lapse/lapsed.conf": f"{work}/{i}.conf",
             }.items():
                 text = text.replace(shipped, place)
             return text
+
         for i, ports in nodes.items():
             pki.issue(f"node{i}", f"lapse/node/{i}", ["127.0.0.1"])
             (work / f"{i}.conf").write_text(here((ROOT / "dist/lapsed.conf").read_text(), i, ports))
             # Set these two settings through the environment, because the file shows only their defaults.
-            env = {**os.environ, "PATH": f"{harness.LAPSED.parent}:{os.environ['PATH']}", "LAPSED_LISTEN_HTTP": f"127.0.0.1:{ports[2]}", "LAPSED_DATA_DIR": f"{work}/{i}"}
+            env = {
+                **os.environ,
+                "PATH": f"{harness.LAPSED.parent}:{os.environ['PATH']}",
+                "LAPSED_LISTEN_HTTP": f"127.0.0.1:{ports[2]}",
+                "LAPSED_DATA_DIR": f"{work}/{i}",
+            }
             init, start = documents.commands(here(documents.block("docs/man/lapsed.8", "lapsed init"), i, ports))
             check, _ = documents.commands(here(documents.block("docs/man/lapsed.conf.5", "--check-config"), i, ports))
             harness.run("bash", "-c", f"{init}\n{check}", env=env)
             with open(work / f"{i}.log", "ab") as log:
-                process = subprocess.Popen(["bash", "-c", f"exec {start}"], env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                process = subprocess.Popen(
+                    ["bash", "-c", f"exec {start}"], env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                )
             self.addCleanup(process.wait)
             self.addCleanup(process.kill)
         certificate, key, ca = pki.files("operator")
-        operator = {**os.environ, "PATH": f"{LAPSE.parent}:{os.environ['PATH']}", "LAPSE_ENDPOINTS": ",".join(f"127.0.0.1:{ports[0]}" for ports in nodes.values()),
-                    "LAPSE_CERTIFICATE": str(certificate), "LAPSE_KEY": str(key), "LAPSE_CA_FILE": str(ca), "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s"}
+        operator = {
+            **os.environ,
+            "PATH": f"{LAPSE.parent}:{os.environ['PATH']}",
+            "LAPSE_ENDPOINTS": ",".join(f"127.0.0.1:{ports[0]}" for ports in nodes.values()),
+            "LAPSE_CERTIFICATE": str(certificate),
+            "LAPSE_KEY": str(key),
+            "LAPSE_CA_FILE": str(ca),
+            "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s",
+        }
         harness.run(LAPSE, "cluster", "roles", "set", "user:oncall", "approver", env=operator)
         self.assertIn("user:oncall", harness.run(LAPSE, "cluster", "roles", "list", env=operator).stdout)
         status = harness.run(LAPSE, "cluster", "status", env=operator).stdout
@@ -458,8 +610,15 @@ class DocumentsTest(unittest.TestCase):
 
     def test_lifecycle_admin_roles(self):
         reader = Reader(self, "docs/guides/lifecycle.md")
-        reader.commands = [command for block in re.findall(r"```sh\n(.*?)```", (ROOT / reader.path).read_text().split("## Administrative roles\n")[1].split("\n## ")[0], re.S)
-                           for command in documents.commands(block)]
+        reader.commands = [
+            command
+            for block in re.findall(
+                r"```sh\n(.*?)```",
+                (ROOT / reader.path).read_text().split("## Administrative roles\n")[1].split("\n## ")[0],
+                re.S,
+            )
+            for command in documents.commands(block)
+        ]
         reader.does("cat >roles.yaml")
         reader.does("lapse policy apply")
         reader.values["GRANT"] = re.search(r"\b[0-9A-Z]{26}\b", reader.does("lapse request", "dev1"))[0]
@@ -470,10 +629,15 @@ class DocumentsTest(unittest.TestCase):
         reader.does("lapse drop", "dev1")
         reader.shell("dev1", "lapse locks", code=2)
         reader.does("lapse cluster roles set")
-        self.assertRegex(reader.does("lapse cluster roles list --standing"), r"user:lead1 +approver +user:oncall .*in (89|90)d")
+        self.assertRegex(
+            reader.does("lapse cluster roles list --standing"), r"user:lead1 +approver +user:oncall .*in (89|90)d"
+        )
         reader.does("lapse cluster roles certify")
         reader.does("lapse campaign start")
-        self.assertRegex(reader.shell("auditor", "lapse cluster roles list --standing"), "user:lead1 .* campaign roles-2027 requires its certification")
+        self.assertRegex(
+            reader.shell("auditor", "lapse cluster roles list --standing"),
+            "user:lead1 .* campaign roles-2027 requires its certification",
+        )
         reader.is_through()
 
     def test_every_document_with_commands_has_a_test(self):
@@ -481,8 +645,11 @@ class DocumentsTest(unittest.TestCase):
         # test_tutorial.py, test_login_tutorial.py and test_apply.py run the commands of these documents.
         reported |= {"docs/guides/databases.md", "docs/guides/single-sign-on.md", "docs/guides/access-as-files.md"}
         reported.add("CHANGELOG.md")  # test_migration.py runs its commands.
-        has = {str(path.relative_to(ROOT)) for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
-               if any(re.search(r"^lapse ", block, re.M) for block in documents.blocks(str(path.relative_to(ROOT)), "sh"))}
+        has = {
+            str(path.relative_to(ROOT))
+            for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
+            if any(re.search(r"^lapse ", block, re.M) for block in documents.blocks(str(path.relative_to(ROOT)), "sh"))
+        }
         self.assertEqual(has, reported)
 
 

@@ -30,18 +30,27 @@ class Writer(threading.Thread):
 
     def write(self, user, method, **fields):
         """Retries one call with the same request_id, on random nodes, until its outcome is known."""
-        request = getattr(messages("grants"), {"Request": "RequestRequest", "Approve": "DecisionRequest", "Revoke": "EndRequest"}[method])
+        request = getattr(
+            messages("grants"),
+            {"Request": "RequestRequest", "Approve": "DecisionRequest", "Revoke": "EndRequest"}[method],
+        )
         message = request(request_id=str(uuid.uuid4()), **fields)
         while True:
             node = self.random.choice(self.cluster.nodes)
             try:
-                response = getattr(self.cluster.stub(user, "Grants", node), method).future(message, timeout=5).result(timeout=10)
+                response = (
+                    getattr(self.cluster.stub(user, "Grants", node), method)
+                    .future(message, timeout=5)
+                    .result(timeout=10)
+                )
             except grpc.RpcError as error:
                 known = error.code().name not in ("UNAVAILABLE", "UNKNOWN", "DEADLINE_EXCEEDED", "CANCELLED")
                 if known:
                     raise
                 self.last_error = f"{method} on node {node.id}: {error.code().name} {error.details()}"
-                self.cluster.renew(user, node)  # The old channel may fail with "Socket closed" forever. See Cluster.renew.
+                self.cluster.renew(
+                    user, node
+                )  # The old channel may fail with "Socket closed" forever. See Cluster.renew.
                 time.sleep(0.01)
                 continue
             except (grpc.FutureTimeoutError, grpc.FutureCancelledError, ValueError) as error:
@@ -55,8 +64,15 @@ class Writer(threading.Thread):
 
     def run(self):
         while not self.stopped.is_set():
-            grant = self.write("dev1", "Request", subject=principal("dev1"), resource=f"db/t{self.random.randrange(50)}",
-                               actions=["read"], justification="load", duration_ms=3_600_000)
+            grant = self.write(
+                "dev1",
+                "Request",
+                subject=principal("dev1"),
+                resource=f"db/t{self.random.randrange(50)}",
+                actions=["read"],
+                justification="load",
+                duration_ms=3_600_000,
+            )
             self.write("oncall", "Approve", grant_id=grant.id)
             if self.random.random() < 0.7:
                 self.write("operator", "Revoke", grant_id=grant.id, reason="end of load")
@@ -85,7 +101,9 @@ class Durable(unittest.TestCase):
                 try:
                     eventually("some writes", lambda: sum(w.acks for w in writers) > before + 5)
                 except AssertionError:
-                    self.fail(f"round {round_}: no writes; the writers' last errors are {[w.last_error for w in writers]}")
+                    self.fail(
+                        f"round {round_}: no writes; the writers' last errors are {[w.last_error for w in writers]}"
+                    )
                 for node in victims:
                     node.kill()
                 for node in victims:
@@ -107,8 +125,10 @@ class Durable(unittest.TestCase):
                 known.update(writer.acknowledged)
             self.check(cluster, known)
             state = cluster.assert_one_history()
-            print(f"{ROUNDS} rounds of kill -9, {sum(w.acks for w in writers)} acknowledged writes, {len(known)} grants, "
-                  f"all there; digest {state.digest} on all nodes at revision {state.revision}")
+            print(
+                f"{ROUNDS} rounds of kill -9, {sum(w.acks for w in writers)} acknowledged writes, {len(known)} grants, "
+                f"all there; digest {state.digest} on all nodes at revision {state.revision}"
+            )
 
 
 if __name__ == "__main__":

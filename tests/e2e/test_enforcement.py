@@ -25,7 +25,16 @@ class Point:
         self.responses, self.lock = [], threading.Lock()
         self.status = None
         if register:
-            self.send(registration={"id": self.id, "instance": self.instance, "scope": self.scope, "termination": "TERMINATION_ALWAYS", "level": EVERY_LEVEL, **terms})
+            self.send(
+                registration={
+                    "id": self.id,
+                    "instance": self.instance,
+                    "scope": self.scope,
+                    "termination": "TERMINATION_ALWAYS",
+                    "level": EVERY_LEVEL,
+                    **terms,
+                }
+            )
         self.call = cluster.stub(user, "Enforcement", node or cluster.nodes[0]).Subscribe(iter(self.words.get, STOP))
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
@@ -51,13 +60,18 @@ class Point:
             if self.status is not None and len(self.all(kind)) < n:
                 raise AssertionError(f"the stream ended with {self.status} before its {kind}")
             return len(self.all(kind)) >= n
+
         eventually(f"{kind} for {self.id}", attempt)
         return self.all(kind)[n - 1]
 
     def wait_event(self, kind, grant):
         """Waits for the event of this type about the grant."""
+
         def attempt():
-            return next((event for event in self.all("event") if event.grant.id == grant.id and event.type == kind), None)
+            return next(
+                (event for event in self.all("event") if event.grant.id == grant.id and event.type == kind), None
+            )
+
         return eventually(f"event {kind} for {self.id}", attempt)
 
     def wait_served(self):
@@ -69,6 +83,7 @@ class Point:
             self.send(ping={"sequence": len(self.all("pong")) + 1})
             time.sleep(0.1)  # Ten pings per second.
             return next((pong for pong in self.all("pong") if pong.ttl_ms > 0), None)
+
         return eventually(f"a lease renewal for {self.id}", attempt)
 
     def ended(self):
@@ -87,8 +102,12 @@ class Enforcement(unittest.TestCase):
         cls.cluster = Cluster()
         cls.cluster.__enter__()
         # dev2 is an enforcer for one subtree only, and has no other role.
-        cls.cluster.call("operator", "Cluster", "SetRoles",
-                         binding={"member": principal("dev2"), "roles": ["enforcer"], "scope": ["db/prod/*"]})
+        cls.cluster.call(
+            "operator",
+            "Cluster",
+            "SetRoles",
+            binding={"member": principal("dev2"), "roles": ["enforcer"], "scope": ["db/prod/*"]},
+        )
 
     @classmethod
     def tearDownClass(cls):
@@ -122,14 +141,25 @@ class Enforcement(unittest.TestCase):
             point.wait_served()
             registered = point.all("registered")[0]
             self.assertEqual((registered.node_id, registered.lease_ms), (node.id, 3000))
-            self.assertEqual([grant.id for grant in point.all("snapshot_grant") if grant.id in (before.id, other.id)], [before.id])
+            self.assertEqual(
+                [grant.id for grant in point.all("snapshot_grant") if grant.id in (before.id, other.id)], [before.id]
+            )
         after = cluster.request_active(resource="db/prod/after")
         cluster.grants("operator", "Revoke", grant_id=before.id, reason="over")
         for point in points:
             point.wait_event(g.EVENT_ACTIVATED, after)
             point.wait_event(g.EVENT_REVOKED, before)
-            self.assertLessEqual({event.type for event in point.all("event")},
-                                 {g.EVENT_ACTIVATED, g.EVENT_USED, g.EVENT_EXPIRED, g.EVENT_REVOKED, g.EVENT_COMPLETED, g.EVENT_EXHAUSTED})
+            self.assertLessEqual(
+                {event.type for event in point.all("event")},
+                {
+                    g.EVENT_ACTIVATED,
+                    g.EVENT_USED,
+                    g.EVENT_EXPIRED,
+                    g.EVENT_REVOKED,
+                    g.EVENT_COMPLETED,
+                    g.EVENT_EXHAUSTED,
+                },
+            )
 
     def test_P3_a_ping_returns_a_lease_renewal_and_the_cluster_time(self):
         for node in self.cluster.nodes:
@@ -147,8 +177,11 @@ class Enforcement(unittest.TestCase):
         grant = cluster.request_active(resource="g5/orders")
         point.wait_event(g.EVENT_ACTIVATED, grant)
         responses = []
-        caller = threading.Thread(target=lambda: responses.append(
-            cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over", wait="ENFORCED", wait_ms=60000)))
+        caller = threading.Thread(
+            target=lambda: responses.append(
+                cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over", wait="ENFORCED", wait_ms=60000)
+            )
+        )
         caller.start()
         revoked = point.wait_event(g.EVENT_REVOKED, grant)
         self.assertEqual(responses, [])
@@ -191,9 +224,11 @@ class Enforcement(unittest.TestCase):
         point.wait_served()
         session = os.urandom(16)
         point.send(session_started={"session": session, "grant_id": grant.id, "description": "psql"})
+
         def sessions():
             points = cluster.call("auditor", "Enforcement", "ListPoints").points
             return [p.sessions for p in points if p.id == point.id]
+
         eventually("the session is open", lambda: sessions() == [1])
         point.send(session_ended={"session": session})
         eventually("the session is over", lambda: sessions() == [0])
@@ -205,13 +240,23 @@ class Enforcement(unittest.TestCase):
         for point in (reached, self.point(), self.point(scope=["db/test/*"], address="postgresql://db-2:5432")):
             point.wait_served()
         found = cluster.call("dev1", "Enforcement", "FindPoints", grant_id=grant.id).points
-        self.assertEqual([(p.id, p.principal, p.address) for p in found], [(reached.id, principal("proxy1"), "postgresql://db-1:5432")])
+        self.assertEqual(
+            [(p.id, p.principal, p.address) for p in found],
+            [(reached.id, principal("proxy1"), "postgresql://db-1:5432")],
+        )
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "the grant is for db/prod/where"):
             cluster.call("dev1", "Enforcement", "FindPoints", grant_id=grant.id, resource="db/prod/other")
         with refused(self, grpc.StatusCode.NOT_FOUND):
             cluster.call("dev2", "Enforcement", "FindPoints", grant_id=cluster.request_active(resource="web/where").id)
-        asked = cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/where", actions=["read"], justification="why not",
-                               duration_ms=600_000).grant
+        asked = cluster.grants(
+            "dev1",
+            "Request",
+            subject=principal("dev1"),
+            resource="db/prod/where",
+            actions=["read"],
+            justification="why not",
+            duration_ms=600_000,
+        ).grant
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "PENDING"):
             cluster.call("dev1", "Enforcement", "FindPoints", grant_id=asked.id)
 
@@ -232,8 +277,10 @@ class Enforcement(unittest.TestCase):
         point.wait_renewal()
         point.send(goodbye={})
         self.assert_ended(point, grpc.StatusCode.OK)
+
         def registered():
             return [p.id for p in self.cluster.call("operator", "Enforcement", "ListPoints").points]
+
         eventually("the point is gone", lambda: point.id not in registered())
         back = self.point(instance=point.instance, id=point.id)
         self.assert_ended(back, grpc.StatusCode.ABORTED, "new instance")
@@ -250,10 +297,20 @@ class Enforcement(unittest.TestCase):
 
     def test_a_point_whose_principal_loses_its_role_is_disconnected(self):
         cluster = self.cluster
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["lost/*"]})
+        cluster.call(
+            "operator",
+            "Cluster",
+            "SetRoles",
+            binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["lost/*"]},
+        )
         point = self.point(cluster.nodes[2], user="outsider", scope=["lost/a"])
         point.wait_served()
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["other/*"]})
+        cluster.call(
+            "operator",
+            "Cluster",
+            "SetRoles",
+            binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["other/*"]},
+        )
         self.assert_ended(point, grpc.StatusCode.PERMISSION_DENIED)
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider"), "roles": []})
 
@@ -277,7 +334,9 @@ class Enforcement(unittest.TestCase):
         self.assert_ended(point, grpc.StatusCode.DATA_LOSS, "the cluster was rolled back")
         self.assertGreaterEqual(node.metric("lapse_point_invalid_cursors_total"), 1)
         self.assertIn("has seen history that this cluster does not have", node.log())
-        self.assert_ended(self.point(node, epoch=status.epoch + 1, revision=5), grpc.StatusCode.UNAVAILABLE, "a later epoch")
+        self.assert_ended(
+            self.point(node, epoch=status.epoch + 1, revision=5), grpc.StatusCode.UNAVAILABLE, "a later epoch"
+        )
 
     def test_an_ack_of_an_unsent_revision_is_refused_and_counted(self):
         node = self.cluster.nodes[0]
@@ -315,7 +374,9 @@ class Enforcement(unittest.TestCase):
         self.assert_ended(point, grpc.StatusCode.INVALID_ARGUMENT, "already registered")
 
     def test_garbage_is_refused(self):
-        subscribe = self.cluster._cached("proxy1", self.cluster.nodes[0]).stream_stream("/lapse.v1.Enforcement/Subscribe")
+        subscribe = self.cluster._cached("proxy1", self.cluster.nodes[0]).stream_stream(
+            "/lapse.v1.Enforcement/Subscribe"
+        )
         for garbage in (b"\xff\xff\xff\xff", b"\x5a\x7f", os.urandom(300), b"\x5a\x02\x0a\x00" * 1000):
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT):
                 list(subscribe(iter([garbage])))
@@ -339,7 +400,9 @@ class Enforcement(unittest.TestCase):
             cluster.grants("dev2", "Get", grant_id=outside.id)
         listed = {grant.resource for grant in cluster.grants("dev2", "List", filter={"resource": "db/test/*"}).grants}
         self.assertEqual(listed, set())
-        self.assertTrue(cluster.grants("dev2", "Check", subject=principal("dev1"), resource="db/prod/seen", action="read").allowed)
+        self.assertTrue(
+            cluster.grants("dev2", "Check", subject=principal("dev1"), resource="db/prod/seen", action="read").allowed
+        )
         with refused(self, grpc.StatusCode.PERMISSION_DENIED):
             cluster.grants("dev2", "Check", subject=principal("dev1"), resource="db/test/unseen", action="read")
         stream = cluster.watch("dev2", snapshot=True, progress_ms=100)
@@ -367,6 +430,7 @@ class Enforcement(unittest.TestCase):
 class Stopping(unittest.TestCase):
     def test_a_node_that_stops_redirects_its_points_to_another_node(self):
         import signal
+
         with Cluster() as cluster:
             point = Point(cluster, cluster.nodes[0])
             cursor = point.wait_served().revision

@@ -25,17 +25,25 @@ class Executables(unittest.TestCase):
     def test_each_executable_loads_only_the_large_libraries_that_it_uses(self):
         large = {"curl", "mariadb", "microhttpd", "pq", "systemd"}
         self.assertIn("ssl", loaded_libraries("lapse"))
-        self.assertEqual(loaded_libraries("lapse") & large, set(), "a libcurl function may be missing in client/cli/curl_loader.c")
+        self.assertEqual(
+            loaded_libraries("lapse") & large, set(), "a libcurl function may be missing in client/cli/curl_loader.c"
+        )
         self.assertEqual(loaded_libraries("lapse-agent") & large, {"microhttpd", "systemd"})
         self.assertEqual(loaded_libraries("lapse-proxy") & large, {"microhttpd", "pq", "systemd"})
 
     def test_the_agent_contains_no_code_of_other_programs(self):
         """The agent for PAM runs as root, so it must contain no unneeded code. To validate each symbol prefix, the test also finds it in the
         program that owns it."""
+
         def symbols(name):
             return execute("nm", "--defined-only", "--format=just-symbols", LAPSE.with_name(name)).stdout
 
-        for prefix, owner in {"mcp_": "lapse-mcp", "pg_": "lapse-proxy", "provisioner_run": "lapse-provisioner", "cmd_revoke": "lapse"}.items():
+        for prefix, owner in {
+            "mcp_": "lapse-mcp",
+            "pg_": "lapse-proxy",
+            "provisioner_run": "lapse-provisioner",
+            "cmd_revoke": "lapse",
+        }.items():
             self.assertRegex(symbols(owner), f"(?m)^{prefix}")
             self.assertEqual(re.findall(f"(?m)^{prefix}.*", symbols("lapse-agent")), [])
 
@@ -43,8 +51,13 @@ class Executables(unittest.TestCase):
         for command in COMMANDS:
             for argument, code in ("--help", 0), ("--no-such-flag", 64):
                 with self.subTest(command=command, argument=argument):
-                    direct, through_lapse = execute(LAPSE.with_name(f"lapse-{command}"), argument), execute(LAPSE, command, argument)
-                    self.assertEqual((direct.returncode, direct.stdout, direct.stderr), (code, through_lapse.stdout, through_lapse.stderr))
+                    direct, through_lapse = execute(LAPSE.with_name(f"lapse-{command}"), argument), execute(
+                        LAPSE, command, argument
+                    )
+                    self.assertEqual(
+                        (direct.returncode, direct.stdout, direct.stderr),
+                        (code, through_lapse.stdout, through_lapse.stderr),
+                    )
         self.assertIn("[proxy]", execute(LAPSE.with_name("lapse-proxy"), "--example").stdout)
 
     def test_each_executable_prints_its_version(self):

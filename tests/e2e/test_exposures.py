@@ -26,7 +26,9 @@ class Exposures(unittest.TestCase):
     def evidence(self, grant, code, user="auditor"):
         """Returns whether the evidence is complete, and its checks of exposures."""
         document = json.loads(self.lapse("evidence", grant.id, "--format", "json", user=user, code=code).stdout)
-        return document["complete"], [(check["status"], check["detail"]) for check in document["checks"] if check["what"] == "Exposure"]
+        return document["complete"], [
+            (check["status"], check["detail"]) for check in document["checks"] if check["what"] == "Exposure"
+        ]
 
     def abandon(self, name):
         """Stops the point `name`, which guards `name`/*, with sessions left open. Returns the ID of its exposure."""
@@ -38,9 +40,11 @@ class Exposures(unittest.TestCase):
     def test_an_operator_lists_an_exposure_and_attests_it_by_id(self):
         grant = self.cluster.request_active(resource="listed/db")
         exposure = self.abandon("listed")
-        self.assertRegex(self.lapse("exposures", "--grant", grant.id, user="auditor").stdout,
-                         rf"\n{exposure} +ABSENT +listed +listed/\* +user:dev1 .* ago\).*stopped without verifying.*"
-                         rf"restart the point at the same location; or .*lapse exposures resolve --point listed --subject ")
+        self.assertRegex(
+            self.lapse("exposures", "--grant", grant.id, user="auditor").stdout,
+            rf"\n{exposure} +ABSENT +listed +listed/\* +user:dev1 .* ago\).*stopped without verifying.*"
+            rf"restart the point at the same location; or .*lapse exposures resolve --point listed --subject ",
+        )
         self.assertEqual(self.lapse("exposures", "--resource", "listed/*", "--output", "id").stdout, f"{exposure}\n")
         self.assertEqual(self.exposures("--resource", "other/*"), [])
 
@@ -48,11 +52,15 @@ class Exposures(unittest.TestCase):
         for user in ("dev1", "auditor"):
             self.lapse("exposures", "resolve", exposure, "--include-active", "--reason", "checked", user=user, code=2)
         for whole in ([exposure], ["--point", "listed"]):
-            self.assertRegex(self.lapse("exposures", "resolve", *whole, "--reason", "checked", code=5).stderr,
-                             rf"(?s)active grant {grant.id} of user:dev1\n.*nothing was attested.*--subject.*--include-active")
+            self.assertRegex(
+                self.lapse("exposures", "resolve", *whole, "--reason", "checked", code=5).stderr,
+                rf"(?s)active grant {grant.id} of user:dev1\n.*nothing was attested.*--subject.*--include-active",
+            )
         self.assertRegex(self.lapse("points").stdout, r"\nlisted +listed/\* +- +0 +[a-z-]+ +absent ")
-        self.assertIn(f"exposure {exposure} is attested",
-                      self.lapse("exposures", "resolve", exposure, "--include-active", "--reason", "checked").stdout)
+        self.assertIn(
+            f"exposure {exposure} is attested",
+            self.lapse("exposures", "resolve", exposure, "--include-active", "--reason", "checked").stdout,
+        )
         self.assertEqual(self.exposures("--point", "listed"), [])
         self.lapse("exposures", "resolve", exposure, "--reason", "checked", code=3)
 
@@ -72,20 +80,24 @@ class Exposures(unittest.TestCase):
         first, second = (self.cluster.request_active(resource=f"divided/{name}") for name in ("a", "b"))
         self.abandon("divided")
         self.lapse("exposures", "resolve", "--grant", first.id, "--reason", "checked a")
-        rest, = self.exposures("--point", "divided")
+        (rest,) = self.exposures("--point", "divided")
         self.assertEqual([grant["grant_id"] for grant in rest["grants"]], [second.id])
         self.lapse("exposures", "resolve", "--grant", first.id, "--reason", "checked a", code=6)
-        self.lapse("exposures", "resolve", "--subject", principal("dev1"), "--point", "divided", "--reason", "checked b")
+        self.lapse(
+            "exposures", "resolve", "--subject", principal("dev1"), "--point", "divided", "--reason", "checked b"
+        )
         self.assertEqual(self.exposures("--point", "divided"), [])
 
     def test_wrong_use_attests_nothing(self):
         self.cluster.request_active(resource="kept/db")
         exposure = self.abandon("kept")
-        for args, message in (([], "either exposure IDs or a selector"),
-                              ([exposure, "--point", "kept"], "either exposure IDs or a selector"),
-                              ([exposure, "x1"], "not an exposure ID"),
-                              (["--point", ""], "--point"),
-                              (["--subject", "user:dev1", "--resource", "kept/*"], "at most one of")):
+        for args, message in (
+            ([], "either exposure IDs or a selector"),
+            ([exposure, "--point", "kept"], "either exposure IDs or a selector"),
+            ([exposure, "x1"], "not an exposure ID"),
+            (["--point", ""], "--point"),
+            (["--subject", "user:dev1", "--resource", "kept/*"], "at most one of"),
+        ):
             self.assertIn(message, self.lapse("exposures", "resolve", *args, "--reason", "checked", code=64).stderr)
         self.assertIn("--reason", self.lapse("exposures", "resolve", exposure, code=64).stderr)
         self.lapse("exposures", "resolve", exposure, "--include-active", "--reason", "checked")
@@ -100,12 +112,23 @@ class Exposures(unittest.TestCase):
             point.enforces = True
             point.acknowledge()
             eventually("the barrier has failed", lambda: "FAILED" in self.lapse("barrier", grant.id, code=5).stdout)
-            for command in (revoke, [*revoke, "--progress"], ["revoke", "--resource", "stuck/*"],
-                            ["lock", "resource", "stuck/*", "--reason", "test", "--duration", "1s"], ["barrier", grant.id]):
+            for command in (
+                revoke,
+                [*revoke, "--progress"],
+                ["revoke", "--resource", "stuck/*"],
+                ["lock", "resource", "stuck/*", "--reason", "test", "--duration", "1s"],
+                ["barrier", grant.id],
+            ):
                 shown = self.lapse(*command, code=5).stdout
-                self.assertRegex(shown, r"(?s)revocation \d+  FAILED.* SESSION +stuck +stuck/db +user:dev1 .*the process does not exit")
+                self.assertRegex(
+                    shown,
+                    r"(?s)revocation \d+  FAILED.* SESSION +stuck +stuck/db +user:dev1 .*the process does not exit",
+                )
                 self.assertNotIn("enforced", shown)
-            self.assertEqual(json.loads(self.lapse(*revoke, "--output", "json", code=5).stdout)["barrier"]["outcome"], "OUTCOME_FAILED")
+            self.assertEqual(
+                json.loads(self.lapse(*revoke, "--output", "json", code=5).stdout)["barrier"]["outcome"],
+                "OUTCOME_FAILED",
+            )
             self.assertIn("FAILED: stuck", self.lapse(*revoke, "--wait", "--timeout", "1s", code=5).stderr)
             self.lapse(*revoke, "--wait", "--until", "committed", code=64)
             self.assertFalse(self.evidence(grant, 5)[0])
@@ -120,13 +143,22 @@ class Exposures(unittest.TestCase):
     def test_wait_ends_with_an_attestation_and_every_reader_shows_it(self):
         grant = self.cluster.request_active(resource="awaited/db")
         exposure = self.abandon("awaited")
-        waiting = self.enterContext(subprocess.Popen([LAPSE, "revoke", grant.id, "--wait", "--timeout", "1m"],
-                                                     env=self.cluster.environment("operator"), stdout=subprocess.PIPE, text=True))
+        waiting = self.enterContext(
+            subprocess.Popen(
+                [LAPSE, "revoke", grant.id, "--wait", "--timeout", "1m"],
+                env=self.cluster.environment("operator"),
+                stdout=subprocess.PIPE,
+                text=True,
+            )
+        )
         self.addCleanup(waiting.kill)
         eventually("the barrier is complete", lambda: self.lapse("barrier", grant.id, code=None).returncode == 7)
         for user in ("auditor", "dev1"):
             self.assertFalse(self.evidence(grant, 7, user)[0])
-        self.assertRegex(self.lapse("report", code=7).stdout, rf"(?s)Exposures\n[1-9]\d* open.*exposure {exposure} \(ABSENT at awaited\) is open")
+        self.assertRegex(
+            self.lapse("report", code=7).stdout,
+            rf"(?s)Exposures\n[1-9]\d* open.*exposure {exposure} \(ABSENT at awaited\) is open",
+        )
         self.assertIsNone(waiting.poll())
 
         self.lapse("exposures", "resolve", exposure, "--reason", "the host is off")
@@ -154,8 +186,14 @@ class Exposures(unittest.TestCase):
         grant = self.cluster.request_active(resource="restarted/db")
         self.abandon("restarted")
         with self.point("restarted", locations=["host1"], scans=False) as successor:
-            revoking = self.enterContext(subprocess.Popen([LAPSE, "revoke", grant.id], env=self.cluster.environment("operator"),
-                                                          stdout=subprocess.PIPE, text=True))
+            revoking = self.enterContext(
+                subprocess.Popen(
+                    [LAPSE, "revoke", grant.id],
+                    env=self.cluster.environment("operator"),
+                    stdout=subprocess.PIPE,
+                    text=True,
+                )
+            )
             eventually("the barrier is complete", lambda: self.lapse("barrier", grant.id, code=None).returncode == 7)
             successor.scan()
             self.assertRegex(revoking.communicate(timeout=60)[0], "ENFORCED\n  first outcome +NOT ENDED")
@@ -164,10 +202,15 @@ class Exposures(unittest.TestCase):
     def test_a_resolution_covers_the_session_of_a_crashed_point(self):
         # Use a separate cluster, because the report would include other tests' exposures.
         self.cluster = self.enterContext(Cluster(settings=LONG_LEASES))
-        for name, standing, how in (("scanned", "PRESENT", "verified by a scan"), ("destroyed", "ATTESTED", "attested")):
+        for name, standing, how in (
+            ("scanned", "PRESENT", "verified by a scan"),
+            ("destroyed", "ATTESTED", "attested"),
+        ):
             grant = self.cluster.request_active(resource=f"{name}/db")
             with self.point(name, locations=["host1"]) as point:
-                point.send(session_started={"session": name.encode().ljust(16), "grant_id": grant.id, "description": "psql"})
+                point.send(
+                    session_started={"session": name.encode().ljust(16), "grant_id": grant.id, "description": "psql"}
+                )
                 eventually("the session is recorded", lambda: "psql" in self.lapse("sessions").stdout)
                 point.enforces = False
                 self.lapse("revoke", grant.id, "--until", "committed")
@@ -181,7 +224,9 @@ class Exposures(unittest.TestCase):
                     eventually("the scan has resolved the exposure", lambda: not self.exposures())
             else:
                 self.lapse("exposures", "resolve", "--point", name, "--reason", "the host is off")
-            self.assertRegex(self.lapse("evidence", grant.id).stdout, rf"Sessions +{standing} .*terminated no later than .*, {how}")
+            self.assertRegex(
+                self.lapse("evidence", grant.id).stdout, rf"Sessions +{standing} .*terminated no later than .*, {how}"
+            )
             self.lapse("evidence", grant.id, user="dev1")
             report = self.lapse("report").stdout
         self.assertRegex(report, "(?s)0 open, 1 resolved by evidence, 1 attested.*the host is off")
@@ -196,20 +241,40 @@ class Exposures(unittest.TestCase):
         policy = self.cluster.dir / "policy.yaml"
 
         def apply_policy(resource, code):
-            policy.write_text("policy: narrowed\non_change: end\nrules:\n"
-                              f"  - {{name: one, requesters: ['*'], resources: ['{resource}'], max_duration: 1h}}\n")
+            policy.write_text(
+                "policy: narrowed\non_change: end\nrules:\n"
+                f"  - {{name: one, requesters: ['*'], resources: ['{resource}'], max_duration: 1h}}\n"
+            )
             return self.lapse("policy", "apply", policy, code=code)
 
         apply_policy("absent/*", 0)
         self.addCleanup(self.lapse, "policy", "remove", "narrowed", "--last")
-        grant = self.lapse("request", "--resource", "absent/db", "--action", "read", "--duration", "10m", "--reason", "test", "--yes",
-                           "--output", "id", user="dev2").stdout.strip()
+        grant = self.lapse(
+            "request",
+            "--resource",
+            "absent/db",
+            "--action",
+            "read",
+            "--duration",
+            "10m",
+            "--reason",
+            "test",
+            "--yes",
+            "--output",
+            "id",
+            user="dev2",
+        ).stdout.strip()
         self.lapse("approve", grant, user="oncall")
         exposure = self.abandon("absent")
-        for done in (apply_policy("other/*", 7),
-                     self.lapse("lock", "subject", "user:dev2", "--reason", "test", code=7),
-                     self.lapse("offboard", "user:dev2", "--reason", "test", code=7)):
-            self.assertRegex(done.stdout, rf"(?s)revocation \d+  NOT ENDED.*\n{exposure} +ABSENT +absent +absent/\* +see `lapse exposures` ")
+        for done in (
+            apply_policy("other/*", 7),
+            self.lapse("lock", "subject", "user:dev2", "--reason", "test", code=7),
+            self.lapse("offboard", "user:dev2", "--reason", "test", code=7),
+        ):
+            self.assertRegex(
+                done.stdout,
+                rf"(?s)revocation \d+  NOT ENDED.*\n{exposure} +ABSENT +absent +absent/\* +see `lapse exposures` ",
+            )
             self.assertIn("NOT ENDED: ", done.stderr)
         self.lapse("exposures", "resolve", exposure, "--reason", "checked")
         self.lapse("offboard", "user:dev2", "--reason", "test")

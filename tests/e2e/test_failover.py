@@ -68,18 +68,31 @@ class Failover(unittest.TestCase):
             others = [node for node in cluster.nodes if node is not old]
             self.assertEqual(old.kill(signal.SIGTERM), 0)
             cluster.request_active(node=others[0])
-            self.assertEqual(cluster.status(others[0]).term, term + 1, "expected exactly one election, started by the transfer")
+            self.assertEqual(
+                cluster.status(others[0]).term, term + 1, "expected exactly one election, started by the transfer"
+            )
 
     def test_a_node_that_was_restarted_counts_nothing_twice(self):
         """Replayed entries, and grants that ended while the node was down, were already counted by the other nodes."""
         with Cluster() as cluster:
+
             def revoke(n):
                 leader = cluster.leader()
                 for _ in range(n):
-                    cluster.grants("operator", "Revoke", grant_id=cluster.request_active(node=leader).id, reason="over", node=leader)
+                    cluster.grants(
+                        "operator",
+                        "Revoke",
+                        grant_id=cluster.request_active(node=leader).id,
+                        reason="over",
+                        node=leader,
+                    )
 
             def counts(node):
-                return node.metric("lapse_grants_revoked_total"), node.metric("lapse_grants_expired_total"), node.metric("lapse_expiry_lateness_seconds_count")
+                return (
+                    node.metric("lapse_grants_revoked_total"),
+                    node.metric("lapse_grants_expired_total"),
+                    node.metric("lapse_expiry_lateness_seconds_count"),
+                )
 
             node = cluster.followers()[0]
             cluster.request_active(duration_ms=1000)
@@ -89,7 +102,10 @@ class Failover(unittest.TestCase):
             revoke(3)
             node.start()
             cluster.wait_ready()
-            eventually("the node has caught up", lambda: node.metric("lapse_revision") == cluster.leader().metric("lapse_revision"))
+            eventually(
+                "the node has caught up",
+                lambda: node.metric("lapse_revision") == cluster.leader().metric("lapse_revision"),
+            )
             self.assertEqual(counts(node), (0, 0, 0))
             revoke(2)
             eventually("the node counts the new revocations", lambda: counts(node) == (2, 0, 0))
@@ -105,7 +121,10 @@ class Failover(unittest.TestCase):
             self.assertEqual(sum_of(others, "lapse_raft_leader_suspicions_total"), 0)
             old.pause()
             cluster.request_active(node=others[0])
-            eventually("the followers suspect the leader, and one starts an election", lambda: early(others) > 0 and sum_of(others, "lapse_raft_leader_suspicions_total") > 0)
+            eventually(
+                "the followers suspect the leader, and one starts an election",
+                lambda: early(others) > 0 and sum_of(others, "lapse_raft_leader_suspicions_total") > 0,
+            )
             old.resume()
             cluster.wait_ready()
             cluster.assert_one_history()

@@ -55,8 +55,10 @@ class GrantLifecycle(unittest.TestCase):
         node.metric("lapse_peers_up")  # The HTTP thread sets its name at the first connection.
         tasks = pathlib.Path(f"/proc/{node.process.pid}/task")
         names = {(task / "comm").read_text().strip() for task in tasks.iterdir()}
-        self.assertLessEqual({"lapsed", "core", "edge-1", "disk-log", "disk-snapshot", "audit-write", "audit-read", "http",
-                              "signals"}, names)
+        self.assertLessEqual(
+            {"lapsed", "core", "edge-1", "disk-log", "disk-snapshot", "audit-write", "audit-read", "http", "signals"},
+            names,
+        )
 
     def test_a_grant_begins_and_ends_on_a_follower_s_watch(self):
         cluster, g = self.cluster, self.g
@@ -119,19 +121,37 @@ class GrantLifecycle(unittest.TestCase):
 
     def test_requests_are_denied_cancelled_and_time_out(self):
         cluster, g = self.cluster, self.g
-        ask = lambda **more: cluster.grants("dev1", "Request", subject=principal("dev1"), resource="host/web1", actions=["ssh"],
-                                            justification="disk full", duration_ms=60_000, **more).grant
-        self.assertEqual(cluster.grants("oncall", "Deny", grant_id=ask().id, comment="use the runbook").grant.state, g.DENIED)
+        ask = lambda **more: cluster.grants(
+            "dev1",
+            "Request",
+            subject=principal("dev1"),
+            resource="host/web1",
+            actions=["ssh"],
+            justification="disk full",
+            duration_ms=60_000,
+            **more,
+        ).grant
+        self.assertEqual(
+            cluster.grants("oncall", "Deny", grant_id=ask().id, comment="use the runbook").grant.state, g.DENIED
+        )
         self.assertEqual(cluster.grants("dev1", "Cancel", grant_id=ask().id, reason="solved").grant.state, g.CANCELLED)
         soon = cluster.status(cluster.nodes[0]).time_ms + 400
         lapsing = ask(pending_until_ms=soon)
-        eventually("the request times out",
-                   lambda: cluster.grants("auditor", "Get", grant_id=lapsing.id).grant.state == g.TIMED_OUT)
+        eventually(
+            "the request times out",
+            lambda: cluster.grants("auditor", "Get", grant_id=lapsing.id).grant.state == g.TIMED_OUT,
+        )
 
     def test_a_retried_request_id_returns_the_first_outcome(self):
         cluster = self.cluster
-        fields = dict(request_id="ticket-4711", subject=principal("dev1"), resource="db/again", actions=["read"],
-                      justification="retry", duration_ms=60_000)
+        fields = dict(
+            request_id="ticket-4711",
+            subject=principal("dev1"),
+            resource="db/again",
+            actions=["read"],
+            justification="retry",
+            duration_ms=60_000,
+        )
         first = cluster.grants("dev1", "Request", cluster.nodes[0], **fields)
         again = cluster.grants("dev1", "Request", cluster.nodes[1], **fields)
         self.assertEqual((first.grant.id, first.revision, first.replayed), (again.grant.id, again.revision, False))
@@ -188,7 +208,9 @@ class GrantLifecycle(unittest.TestCase):
     def test_metrics_record_latencies(self):
         cluster, node = self.cluster, self.cluster.nodes[1]
         watcher = Watcher(cluster, "proxy1", node)
-        commits, syncs, fanouts = (node.metric(f"lapse_{what}_seconds_count") for what in ("commit", "log_sync", "fanout"))
+        commits, syncs, fanouts = (
+            node.metric(f"lapse_{what}_seconds_count") for what in ("commit", "log_sync", "fanout")
+        )
         grant = cluster.request_active(resource="db/timed")
         cluster.grants("oncall", "Revoke", node, grant_id=grant.id, reason="seen enough")
         with refused(self, OK.FAILED_PRECONDITION):
@@ -199,23 +221,37 @@ class GrantLifecycle(unittest.TestCase):
         self.assertGreater(node.metric("lapse_log_sync_seconds_count"), syncs)
         self.assertGreater(node.metric("lapse_fanout_seconds_count"), fanouts)
         call = '{grpc_service="lapse.v1.Grants",grpc_method="Revoke"'
-        self.assertGreaterEqual(node.metric(f"grpc_server_handled_total{call},grpc_code=\"OK\"}}"), 1)
-        self.assertGreaterEqual(node.metric(f"grpc_server_handled_total{call},grpc_code=\"FailedPrecondition\"}}"), 1)
+        self.assertGreaterEqual(node.metric(f'grpc_server_handled_total{call},grpc_code="OK"}}'), 1)
+        self.assertGreaterEqual(node.metric(f'grpc_server_handled_total{call},grpc_code="FailedPrecondition"}}'), 1)
         self.assertGreater(node.metric(f"grpc_server_handling_seconds_sum{call}}}"), 0)
-        eventually("the watch has ended, too", lambda: node.metric(
-            'grpc_server_handled_total{grpc_service="lapse.v1.Grants",grpc_method="Watch",grpc_code="Canceled"}'))
+        eventually(
+            "the watch has ended, too",
+            lambda: node.metric(
+                'grpc_server_handled_total{grpc_service="lapse.v1.Grants",grpc_method="Watch",grpc_code="Canceled"}'
+            ),
+        )
         assert_conventional(self, node.http("/metrics")[1])
 
     def test_the_services_are_found_by_reflection_alone(self):
         """A client without Lapse's .proto files builds messages from the server's descriptors and makes a successful call."""
         import reflection_client
+
         channel = self.cluster._cached("dev1", self.cluster.nodes[1])
         services = reflection_client.list_services(channel)
         for name in ["lapse.v1.Grants", "lapse.v1.Cluster", "grpc.health.v1.Health"]:
             self.assertIn(name, services)
         api = reflection_client.Api(channel, "lapse.v1.Grants")
-        response = api.call("Request", dict(request_id="by-reflection", subject=principal("dev1"), resource="db/found",
-                                          actions=["read"], justification="no stubs", duration_ms=60_000))
+        response = api.call(
+            "Request",
+            dict(
+                request_id="by-reflection",
+                subject=principal("dev1"),
+                resource="db/found",
+                actions=["read"],
+                justification="no stubs",
+                duration_ms=60_000,
+            ),
+        )
         self.assertEqual(response.grant.resource, "db/found")
 
     def test_status_is_consistent_on_every_node(self):

@@ -60,14 +60,20 @@ class Guarantee(WithProbes):
             response, returned_ns = self.revoke(grant)
             took.append(returned_ns - stopped_ns)
             self.verdicts.revoked(grant, returned_ns, probes)
-            self.assertGreaterEqual(returned_ns, lease["at_ns"] + lease["valid_for_ms"] * 10**6, "the revocation returned while the guard's lease was valid")
+            self.assertGreaterEqual(
+                returned_ns,
+                lease["at_ns"] + lease["valid_for_ms"] * 10**6,
+                "the revocation returned while the guard's lease was valid",
+            )
             self.assertEqual((response.barrier.enforced, response.barrier.lease_expired), (2, 1))
             self.assertEqual(self.receipts(grant)[stopped.name], LEASE_EXPIRED)
             registrations = lease["registrations"]
             self.wake(stopped, other)
             self.assertGreater(stopped.status()["registrations"], registrations, "the guard must register again")
         figures("waiting for the lease of a paused guard (lease 2000 ms)", took)
-        self.assertLessEqual(min(took), 3 * SECOND, "the fastest revocation must return within the lease plus one second")
+        self.assertLessEqual(
+            min(took), 3 * SECOND, "the fastest revocation must return within the lease plus one second"
+        )
         self.assertLessEqual(max(took), 3 * SECOND + BUSY_NS)
 
     def wake(self, stopped, other):
@@ -112,7 +118,18 @@ class Guarantee(WithProbes):
         self.assertRegex(caught.exception.details(), rf"PENDING: .*not confirmed by {stopped.name} ")
 
     def pending_by_command(self, grant, request_id, stopped):
-        done = cli(self.cluster, "operator", "revoke", grant.id, "--reason", "over", "--request-id", request_id, "--timeout", "2s")
+        done = cli(
+            self.cluster,
+            "operator",
+            "revoke",
+            grant.id,
+            "--reason",
+            "over",
+            "--request-id",
+            request_id,
+            "--timeout",
+            "2s",
+        )
         self.assertEqual(done.returncode, 4, done.stderr)
         self.assertRegex(done.stderr, f"PENDING.*{stopped.name}|the outcome is unknown")  # See test_barrier.py.
 
@@ -120,7 +137,14 @@ class Guarantee(WithProbes):
 
     def test_G5_holds_while_guards_nodes_and_leaders_die_and_stop(self):
         probes = [self.probe(f"edge-{i}", lease_ms=1000).wait_deciding() for i in (1, 2, 3)]
-        faults = [self.kill_guard, self.kill_its_node, self.kill_leader, self.stop_its_node, self.stop_leader, self.stop_guard]
+        faults = [
+            self.kill_guard,
+            self.kill_its_node,
+            self.kill_leader,
+            self.stop_its_node,
+            self.stop_leader,
+            self.stop_guard,
+        ]
         seed = int(os.environ.get("LAPSE_SEED", 0)) or random.randrange(1 << 32)
         print(f"LAPSE_SEED={seed}", flush=True)
         draw = random.Random(seed)
@@ -139,11 +163,15 @@ class Guarantee(WithProbes):
     def round(self, fault, draw, grant, probes):
         """Revokes a grant, injects a fault shortly before, during or after the revocation, and then repairs the fault."""
         victim, request_id, repairs = draw.choice(probes), str(uuid.uuid4()), []
-        before_s, after_s = draw.choice([(0, draw.uniform(0, 0.02)), (draw.uniform(0, 0.1), 0), (0, draw.uniform(0.02, 0.2))])
+        before_s, after_s = draw.choice(
+            [(0, draw.uniform(0, 0.02)), (draw.uniform(0, 0.1), 0), (0, draw.uniform(0.02, 0.2))]
+        )
         target = fault(victim)
+
         def inject_fault():
             time.sleep(after_s)
             repairs.append(target())
+
         thread = threading.Thread(target=inject_fault)
         thread.start()
         time.sleep(before_s)
@@ -159,7 +187,9 @@ class Guarantee(WithProbes):
     def retry_revocation(self, grant, request_id, answer):
         for node in self.cluster.nodes:
             self.cluster.renew("operator", node)
-            again = self.cluster.grants("operator", "Revoke", node, request_id=request_id, grant_id=grant.id, reason="over", wait="ENFORCED")
+            again = self.cluster.grants(
+                "operator", "Revoke", node, request_id=request_id, grant_id=grant.id, reason="over", wait="ENFORCED"
+            )
             self.assertEqual((again.barrier.id, again.barrier.done), (answer.barrier.id, True))
         found = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id).barrier
         self.assertEqual(found.id, answer.barrier.id)
@@ -170,12 +200,14 @@ class Guarantee(WithProbes):
         def fault():
             victim.kill()
             return victim.start
+
         return fault
 
     def stop_guard(self, victim):
         def fault():
             victim.pause()
             return victim.resume
+
         return fault
 
     def node_of(self, victim):
@@ -186,12 +218,14 @@ class Guarantee(WithProbes):
         def fault():
             node.kill()
             return lambda: (node.start(), self.cluster.wait_ready())
+
         return fault
 
     def stop(self, node):
         def fault():
             node.pause()
             return lambda: (node.resume(), self.cluster.wait_ready())
+
         return fault
 
     def kill_its_node(self, victim):

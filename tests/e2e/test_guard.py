@@ -50,10 +50,19 @@ class Guard(WithProbes):
     def test_a_new_grant_works_on_first_use_once_its_revision_has_arrived(self):
         probes, took = self.one_per_node(), []
         for i in range(100):
-            asked = self.cluster.grants("dev1", "Request", subject=principal("dev1"), resource=f"db/prod/first-{i}", actions=["read"],
-                                        justification="first use", duration_ms=600_000)
+            asked = self.cluster.grants(
+                "dev1",
+                "Request",
+                subject=principal("dev1"),
+                resource=f"db/prod/first-{i}",
+                actions=["read"],
+                justification="first use",
+                duration_ms=600_000,
+            )
             self.assertFalse(probes[i % 3].check(asked.grant)["permit"])
-            approved = self.cluster.grants("oncall", "Approve", self.cluster.nodes[(i + 1) % 3], grant_id=asked.grant.id)
+            approved = self.cluster.grants(
+                "oncall", "Approve", self.cluster.nodes[(i + 1) % 3], grant_id=asked.grant.id
+            )
             began_ns = time.monotonic_ns()
             waited = probes[i % 3].ask("wait", approved.revision, 60000)
             self.assertEqual(waited["code"], 0, waited)
@@ -68,7 +77,14 @@ class Guard(WithProbes):
         other = self.grant(probes)
         watch(probes, *grants)
         began_ns = time.monotonic_ns()
-        response = self.cluster.grants("operator", "BulkRevoke", self.cluster.nodes[1], filter={"ticket": "INC-7"}, reason="closed", wait="ENFORCED")
+        response = self.cluster.grants(
+            "operator",
+            "BulkRevoke",
+            self.cluster.nodes[1],
+            filter={"ticket": "INC-7"},
+            reason="closed",
+            wait="ENFORCED",
+        )
         returned_ns = time.monotonic_ns()
         self.assertEqual((response.barrier.grants, response.barrier.enforced, response.barrier.done), (n, 3, True))
         for grant in grants:
@@ -82,11 +98,28 @@ class Guard(WithProbes):
         m, dev1, oncall = messages("grants"), self.cluster.stub("dev1", "Grants"), self.cluster.stub("oncall", "Grants")
         grants = []
         for first in range(0, n, 100):
-            asked = [dev1.Request.future(m.RequestRequest(request_id=f"many-{i}", subject=principal("dev1"), resource=f"db/many/{i}", actions=["read"],
-                                                          justification="one of many", duration_ms=600_000, **fields), timeout=120)
-                     for i in range(first, min(n, first + 100))]
-            approved = [oncall.Approve.future(m.DecisionRequest(request_id=f"yes-{call.result().grant.id}", grant_id=call.result().grant.id), timeout=120)
-                        for call in asked]
+            asked = [
+                dev1.Request.future(
+                    m.RequestRequest(
+                        request_id=f"many-{i}",
+                        subject=principal("dev1"),
+                        resource=f"db/many/{i}",
+                        actions=["read"],
+                        justification="one of many",
+                        duration_ms=600_000,
+                        **fields,
+                    ),
+                    timeout=120,
+                )
+                for i in range(first, min(n, first + 100))
+            ]
+            approved = [
+                oncall.Approve.future(
+                    m.DecisionRequest(request_id=f"yes-{call.result().grant.id}", grant_id=call.result().grant.id),
+                    timeout=120,
+                )
+                for call in asked
+            ]
             grants += [call.result().grant for call in approved]
         return grants
 
@@ -116,7 +149,11 @@ class Guard(WithProbes):
         watch([second], grant)
         response, returned_ns = self.revoke(grant)
         self.verdicts.revoked(grant, returned_ns, [first, second])
-        self.assertGreaterEqual(returned_ns, lease["at_ns"] + lease["valid_for_ms"] * 10**6, "the revocation returned while the first guard's lease was valid")
+        self.assertGreaterEqual(
+            returned_ns,
+            lease["at_ns"] + lease["valid_for_ms"] * 10**6,
+            "the revocation returned while the first guard's lease was valid",
+        )
         self.assertEqual(response.barrier.points, 2)
         first.resume()
         first.wait_for("state", state="FENCED")
@@ -144,7 +181,11 @@ class Guard(WithProbes):
                 self.assertEqual(probe.check(grant)["verdict"], "USE_REQUIRED")
             for probe in probes:
                 probe.ask("spend", 3, grant.subject, grant.resource, "read")
-            eventually("the grant is exhausted", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.state == messages("grant").EXHAUSTED)
+            eventually(
+                "the grant is exhausted",
+                lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.state
+                == messages("grant").EXHAUSTED,
+            )
             spent = [probe.ask("rest") for probe in probes]
             self.assertEqual(sum(one["unknown"] for one in spent), 0, spent)
             self.assertEqual(sum(one["permits"] for one in spent), 3, spent)
@@ -157,7 +198,9 @@ class Guard(WithProbes):
         for probe in probes:
             probe.ask("wait", grant.revision, 60000)
             probe.ask("spend", 2, grant.subject, grant.resource, "read")
-        eventually("the grant is exhausted", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.uses == 10)
+        eventually(
+            "the grant is exhausted", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.uses == 10
+        )
         spent = sum(probe.ask("rest")["permits"] for probe in probes)
         self.assertLessEqual(spent, 10)
         self.assertGreaterEqual(spent, 1)
@@ -180,7 +223,9 @@ class Guard(WithProbes):
         next(stream)
         number = self.begin_session(probe, grant)
         began = self.events(stream, lambda event: event.type == g.EVENT_SESSION_STARTED)
-        self.assertEqual((began.session.point, began.session.grant_id, began.session.description), ("edge-1", grant.id, "psql"))
+        self.assertEqual(
+            (began.session.point, began.session.grant_id, began.session.description), ("edge-1", grant.id, "psql")
+        )
         self.assertEqual(self.n_sessions("edge-1"), [1])
         probe.ask("hold")
         enforced = Background(lambda: self.revoke(grant)[0])
@@ -199,7 +244,10 @@ class Guard(WithProbes):
         self.verdicts.revoked(grant, enforced.returned_ns, [probe])
         ended = self.events(stream, lambda event: event.type == g.EVENT_SESSION_ENDED)
         self.assertEqual(ended.session.id, began.session.id)
-        print(f"the session ran on for {(released['at_ns'] - ending['at_ns']) / 10**6:.1f} ms, and the revocation waited", flush=True)
+        print(
+            f"the session ran on for {(released['at_ns'] - ending['at_ns']) / 10**6:.1f} ms, and the revocation waited",
+            flush=True,
+        )
 
     def test_wait_received_does_not_wait_for_sessions(self):
         probe = self.probe("edge-1", ends="sessions", session_end_ms=60000, lease_ms=60000).wait_deciding()
@@ -250,7 +298,9 @@ class Guard(WithProbes):
         self.verdicts.revoked(grant, returned_ns, probes)
         notice = self.events(stream, lambda event: event.type == g.EVENT_BARRIER_COMPLETED)
         self.assertEqual(notice.barrier.id, response.barrier.id)
-        self.assertEqual((notice.barrier.grant_id, notice.barrier.enforced, notice.barrier.lease_expired), (grant.id, 2, 1))
+        self.assertEqual(
+            (notice.barrier.grant_id, notice.barrier.enforced, notice.barrier.lease_expired), (grant.id, 2, 1)
+        )
         shown = cli(self.cluster, "operator", "barrier", grant.id)
         self.assertEqual(shown.returncode, 0, shown.stderr)
         for name, level in (("edge-1", "ENFORCED"), ("edge-2", "ENFORCED"), ("edge-3", "LEASE_EXPIRED")):

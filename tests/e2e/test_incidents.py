@@ -32,7 +32,11 @@ class OnCall(Reader):
 
     def __init__(self, test):
         super().__init__(test, PAGE, nodes=3)
-        commands = [command.replace("example.org", "dev.lapse") for block in documents.blocks(PAGE, "bash", "# Incidents") for command in documents.commands(block)]
+        commands = [
+            command.replace("example.org", "dev.lapse")
+            for block in documents.blocks(PAGE, "bash", "# Incidents")
+            for command in documents.commands(block)
+        ]
         self.commands = [command for command in commands if not command.startswith(("ssh ", "for node in "))]
         # The nodes and the enforcement point read ca.pem from the cluster's pki directory.
         (self.work / "pki").symlink_to(self.dir / "cluster" / "pki")
@@ -42,7 +46,10 @@ class OnCall(Reader):
 
     def revoked(self, name):
         """Waits until the nodes have loaded the revocation list and reject this certificate."""
-        eventually(f"{name} is refused", lambda: "refused the handshake" in self.shell(name, "lapse whoami --timeout 2s", code=None))
+        eventually(
+            f"{name} is refused",
+            lambda: "refused the handshake" in self.shell(name, "lapse whoami --timeout 2s", code=None),
+        )
 
 
 class Incidents(unittest.TestCase):
@@ -50,8 +57,11 @@ class Incidents(unittest.TestCase):
         reader = OnCall(self)
         point = reader.point()
         (reader.work / "usual.yaml").write_text(POLICY)
-        reader.shell("operator", "lapse policy apply usual.yaml; lapse cluster roles set user:oncall operator approver; "
-                     "lapse cluster roles set user:dev2 requester --yes")
+        reader.shell(
+            "operator",
+            "lapse policy apply usual.yaml; lapse cluster roles set user:oncall operator approver; "
+            "lapse cluster roles set user:dev2 requester --yes",
+        )
         self.stolen_operator(reader, point)
         self.stolen_node(reader, point)
         self.stolen_point(reader, point)
@@ -78,7 +88,12 @@ class Incidents(unittest.TestCase):
 
         reader.does("lapse pki revoke")
         reader.revoked("oncall")
-        eventually("a node logs the reason", lambda: any("was revoked by its CA" in log.read_text() for log in (reader.dir / "cluster").glob("node*.log")))
+        eventually(
+            "a node logs the reason",
+            lambda: any(
+                "was revoked by its CA" in log.read_text() for log in (reader.dir / "cluster").glob("node*.log")
+            ),
+        )
         for command in ("lapse pki issue", "lapse unlock", "lapse cluster roles set"):
             reader.does(command)
         self.assertEqual(reader.roles(), before)
@@ -87,7 +102,10 @@ class Incidents(unittest.TestCase):
         reader.revoked("oncall")
 
     def stolen_node(self, reader, point):
-        reader.shell("dev1", "lapse request --resource db/prod/orders --action connect --duration 15m --reason x --output id >asked")
+        reader.shell(
+            "dev1",
+            "lapse request --resource db/prod/orders --action connect --duration 15m --reason x --output id >asked",
+        )
         reader.shell("oncall-new", "lapse approve $(cat asked)")
         eventually("access is permitted", lambda: point.permits(*ORDERS))
         reader.does("lapse pki revoke")
@@ -123,13 +141,19 @@ class Incidents(unittest.TestCase):
                 node.kill()
             node = cluster.nodes[0]
             cluster.nodes = [node]
-            begin = next(documents.commands(documents.block(PAGE, "lapsed recover --data-dir /var/lib/lapse --yes", heading="# Incidents"))).replace("/var/lib/lapse", str(node.dir))
+            begin = next(
+                documents.commands(
+                    documents.block(PAGE, "lapsed recover --data-dir /var/lib/lapse --yes", heading="# Incidents")
+                )
+            ).replace("/var/lib/lapse", str(node.dir))
             run(LAPSED, *begin.partition(" lapsed ")[2].split())
             self.assertIn(spiffe_id("operator"), begin)
             node.start()
             cluster.wait_ready()
             self.assertIn("accepts only operators", cluster.said("oncall", "cluster", "roles", "list", code=5))
-            cluster.lapse("operator", "offboard", "user:oncall", "--reason", "certificate stolen", "--until", "committed")
+            cluster.lapse(
+                "operator", "offboard", "user:oncall", "--reason", "certificate stolen", "--until", "committed"
+            )
             cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped")
             self.assertIn("has no role", cluster.said("oncall", "cluster", "roles", "list", code=2))
             self.assertIn("user:operator", cluster.said("operator", "cluster", "roles", "list"))

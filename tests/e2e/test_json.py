@@ -19,8 +19,15 @@ class Api:
 
     def __init__(self, cluster, user, node=None):
         certificate, key, ca = map(str, cluster.pki.files(user))
-        self.options = dict(http1=False, http2=True, verify=ca, cert=(certificate, key), timeout=WAIT_TIMEOUT_S, trust_env=False,
-                            base_url=f"https://{(node or cluster.nodes[0]).endpoint}")
+        self.options = dict(
+            http1=False,
+            http2=True,
+            verify=ca,
+            cert=(certificate, key),
+            timeout=WAIT_TIMEOUT_S,
+            trust_env=False,
+            base_url=f"https://{(node or cluster.nodes[0]).endpoint}",
+        )
 
     def send(self, verb, path, **more):
         with httpx.Client(**self.options) as http:
@@ -74,15 +81,26 @@ class Calls(unittest.TestCase):
         cls.cluster.__exit__(None, None, None)
 
     def request(self, resource):
-        return Api(self.cluster, "dev1").call("Grants/Request", request_id=f"json-{resource}", subject=principal("dev1"), resource=resource, actions=["read"],
-                                              justification="look at order 4711", duration_ms=600_000)["grant"]
+        return Api(self.cluster, "dev1").call(
+            "Grants/Request",
+            request_id=f"json-{resource}",
+            subject=principal("dev1"),
+            resource=resource,
+            actions=["read"],
+            justification="look at order 4711",
+            duration_ms=600_000,
+        )["grant"]
 
     def active(self, resource):
         grant = self.request(resource)
-        return Api(self.cluster, "oncall").call("Grants/Approve", grant_id=grant["id"], request_id=f"approve-{resource}")["grant"]
+        return Api(self.cluster, "oncall").call(
+            "Grants/Approve", grant_id=grant["id"], request_id=f"approve-{resource}"
+        )["grant"]
 
     def allows(self, resource):
-        return self.cluster.grants("proxy1", "Check", subject=principal("dev1"), resource=resource, action="read").allowed
+        return self.cluster.grants(
+            "proxy1", "Check", subject=principal("dev1"), resource=resource, action="read"
+        ).allowed
 
     # --- Calls
 
@@ -95,7 +113,10 @@ class Calls(unittest.TestCase):
         oncall.call("Grants/Approve", grant_id=asked["id"], request_id="json-approve")
         self.assertTrue(self.allows("json/orders"))
         listed = dev1.call("Grants/List", filter={"resource": "json/orders"})["grants"]
-        self.assertEqual([(grant["id"], grant["state"], grant["duration_ms"]) for grant in listed], [(asked["id"], "ACTIVE", "600000")])
+        self.assertEqual(
+            [(grant["id"], grant["state"], grant["duration_ms"]) for grant in listed],
+            [(asked["id"], "ACTIVE", "600000")],
+        )
         revoked = operator.call("Grants/Revoke", grant_id=asked["id"], reason="found it", request_id="json-revoke")
         self.assertEqual(revoked["grant"]["state"], "REVOKED")
         self.assertFalse(self.allows("json/orders"))
@@ -106,7 +127,10 @@ class Calls(unittest.TestCase):
         self.assertEqual((response.status_code, response.json()["code"]), (403, "permission_denied"))
         self.assertIn(response.json()["message"], self.cluster.said("dev1", "approve", grant["id"], code=2))
         self.assertTrue(response.headers["x-request-id"])
-        log = eventually("the refusal is in the log", lambda: re.search(r".*Grants/Approve.*PERMISSION_DENIED.*", self.cluster.nodes[0].log()))
+        log = eventually(
+            "the refusal is in the log",
+            lambda: re.search(r".*Grants/Approve.*PERMISSION_DENIED.*", self.cluster.nodes[0].log()),
+        )
         self.assertIn("user:dev1", log[0])
 
     # --- Invalid requests
@@ -114,8 +138,27 @@ class Calls(unittest.TestCase):
     def curl(self, path, *args):
         """Sends a request with curl as dev1, and returns (status, body)."""
         certificate, key, ca = self.cluster.pki.files("dev1")
-        done = subprocess.run(["curl", "-sS", "--http2", "--cert", certificate, "--key", key, "--cacert", ca, "-w", "\n%{http_code}",
-                               f"https://{self.cluster.nodes[0].endpoint}{path}", *args], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, check=True)
+        done = subprocess.run(
+            [
+                "curl",
+                "-sS",
+                "--http2",
+                "--cert",
+                certificate,
+                "--key",
+                key,
+                "--cacert",
+                ca,
+                "-w",
+                "\n%{http_code}",
+                f"https://{self.cluster.nodes[0].endpoint}{path}",
+                *args,
+            ],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            check=True,
+        )
         body, _, status = done.stdout.rpartition("\n")
         return int(status), json.loads(body)
 
@@ -152,13 +195,22 @@ class Calls(unittest.TestCase):
         for i, resource in enumerate([*resources, None]):
             if resource:
                 self.active(resource)  # No watch is open at this time.
-            with Api(self.cluster, "proxy1", self.cluster.nodes[i % 3]).events("Grants/Watch", last_id, scope={"resource": "json/watch/*"}) as events:
+            with Api(self.cluster, "proxy1", self.cluster.nodes[i % 3]).events(
+                "Grants/Watch", last_id, scope={"resource": "json/watch/*"}
+            ) as events:
                 while len(seen) < min(3 * i + 2, 3 * len(resources)):  # Disconnect between two events of one grant.
                     event_id, data = next(events)
                     self.assertNotIn("resync", data)
                     last_id = event_id or last_id
                     seen += [(data["event"]["grant"]["resource"], data["event"]["type"])] if "event" in data else []
-        self.assertEqual(seen, [(resource, f"EVENT_{event}") for resource in resources for event in ("REQUESTED", "APPROVED", "ACTIVATED")])
+        self.assertEqual(
+            seen,
+            [
+                (resource, f"EVENT_{event}")
+                for resource in resources
+                for event in ("REQUESTED", "APPROVED", "ACTIVATED")
+            ],
+        )
 
     def test_watch_with_an_expired_cursor_receives_a_resync(self):
         with Api(self.cluster, "proxy1").events("Grants/Watch") as events:
@@ -171,18 +223,26 @@ class Calls(unittest.TestCase):
             (created_id, _), (resync_id, resync), (grant_id, grant), (end_id, end) = (next(events) for _ in range(4))
         self.assertIn("resync", resync)
         self.assertEqual(grant["snapshot_grant"]["id"], kept["id"])
-        self.assertEqual((created_id, resync_id, grant_id), (None, None, None), "an interrupted snapshot must restart from the beginning")
+        self.assertEqual(
+            (created_id, resync_id, grant_id),
+            (None, None, None),
+            "an interrupted snapshot must restart from the beginning",
+        )
         self.assertEqual(end_id, f"{end['epoch']}-{end['snapshot_end']['revision']}")
 
     def test_records_are_followed_without_a_gap(self):
         self.active("json/records")
         with Api(self.cluster, "auditor").events("Audit/Tail", from_revision=1) as events:
             records = [next(data["record"] for _, data in events if "record" in data) for _ in range(4)]
-        with Api(self.cluster, "auditor", self.cluster.nodes[1]).events("Audit/Tail", records[-1]["revision"], to_revision=9) as events:
+        with Api(self.cluster, "auditor", self.cluster.nodes[1]).events(
+            "Audit/Tail", records[-1]["revision"], to_revision=9
+        ) as events:
             *rest, (end, status) = events
         records += [data["record"] for _, data in rest if "record" in data]
         self.assertEqual([int(record["revision"]) for record in records], list(range(1, 10)))
-        self.assertEqual([record["readable"]["revision"] for record in records], [record["revision"] for record in records])
+        self.assertEqual(
+            [record["readable"]["revision"] for record in records], [record["revision"] for record in records]
+        )
         self.assertEqual((end, status), ("end", {"code": "ok", "message": ""}))
 
     def test_an_idle_stream_sends_keepalives(self):
@@ -210,20 +270,36 @@ class Calls(unittest.TestCase):
                 self.assertIn('has no field "?"', response.json()["message"])
                 self.assertEqual("get" in item, operator.send("GET", path + "?message=[]").status_code == 400)
         metrics = self.cluster.nodes[0].http("/metrics")[1]
-        served = set(re.findall(r'grpc_service="(lapse[^"]*)",grpc_method="([^"]*)"', metrics)) - {("lapse.v1.Enforcement", "Subscribe")}
+        served = set(re.findall(r'grpc_service="(lapse[^"]*)",grpc_method="([^"]*)"', metrics)) - {
+            ("lapse.v1.Enforcement", "Subscribe")
+        }
         self.assertEqual({tuple(path[1:].split("/")) for path in self.document["paths"]}, served)
 
     def test_answers_match_the_openapi_schema(self):
         grant = self.active("json/described")
         for user, method, message in (
-            ("operator", "Cluster/Status", {}), ("operator", "Cluster/ListRoles", {}), ("auditor", "Grants/List", {}), ("auditor", "Audit/Query", {}),
-            ("dev1", "Grants/Get", {"grant_id": grant["id"]}), ("auditor", "Audit/Head", {}), ("operator", "Enforcement/ListPoints", {}),
+            ("operator", "Cluster/Status", {}),
+            ("operator", "Cluster/ListRoles", {}),
+            ("auditor", "Grants/List", {}),
+            ("auditor", "Audit/Query", {}),
+            ("dev1", "Grants/Get", {"grant_id": grant["id"]}),
+            ("auditor", "Audit/Head", {}),
+            ("operator", "Enforcement/ListPoints", {}),
         ):
             with self.subTest(method):
-                schema = self.document["paths"][f"/lapse.v1.{method}"]["post"]["responses"]["200"]["content"]["application/json"]["schema"]
-                strict = {"$schema": "https://json-schema.org/draft/2020-12/schema", **schema, "unevaluatedProperties": False, "components": self.document["components"]}
+                schema = self.document["paths"][f"/lapse.v1.{method}"]["post"]["responses"]["200"]["content"][
+                    "application/json"
+                ]["schema"]
+                strict = {
+                    "$schema": "https://json-schema.org/draft/2020-12/schema",
+                    **schema,
+                    "unevaluatedProperties": False,
+                    "components": self.document["components"],
+                }
                 jsonschema.Draft202012Validator.check_schema(strict)
-                jsonschema.validate(Api(self.cluster, user).call(method, **message), strict, cls=jsonschema.Draft202012Validator)
+                jsonschema.validate(
+                    Api(self.cluster, user).call(method, **message), strict, cls=jsonschema.Draft202012Validator
+                )
 
 
 class WithoutAMajority(unittest.TestCase):
@@ -236,8 +312,12 @@ class WithoutAMajority(unittest.TestCase):
                 node.kill()
             api = Api(cluster, "dev1", last)
             response = api.post("Grants/Get", {"Connect-Timeout-Ms": "1000"}, grant_id=grant.id)
-            self.assertIn((response.status_code, response.json()["code"]), [(504, "deadline_exceeded"), (503, "unavailable")])
-            self.assertEqual(api.call("Grants/Get", {"lapse-stale": "1"}, grant_id=grant.id)["grant"]["state"], "ACTIVE")
+            self.assertIn(
+                (response.status_code, response.json()["code"]), [(504, "deadline_exceeded"), (503, "unavailable")]
+            )
+            self.assertEqual(
+                api.call("Grants/Get", {"lapse-stale": "1"}, grant_id=grant.id)["grant"]["state"], "ACTIVE"
+            )
 
 
 if __name__ == "__main__":

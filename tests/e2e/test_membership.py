@@ -11,6 +11,7 @@ from harness import LAPSED, Cluster, Node, eventually, grpc, free_ports, generat
 class Membership(unittest.TestCase):
     def change(self, cluster, method, **fields):
         """Sends a membership change to the leader, and retries if the leader has changed or another change is in progress."""
+
         def attempt():
             try:
                 cluster.call("operator", "Cluster", method, cluster.leader(), timeout=10, **fields)
@@ -20,6 +21,7 @@ class Membership(unittest.TestCase):
                 if not later and "another membership change is in progress" not in error.details():
                     raise
                 return False
+
         eventually(method, attempt)
 
     def newcomer(self, cluster, node_id):
@@ -40,6 +42,7 @@ class Membership(unittest.TestCase):
         def is_voter():
             status = cluster.try_status(cluster.alive()[0])
             return status and [n for n in status.nodes if n.id == node.id and n.role == "voter"]
+
         eventually(f"node {node.id} is a voter", is_voter)
 
     def test_a_lost_node_is_replaced_under_a_new_id(self):
@@ -126,14 +129,20 @@ class Membership(unittest.TestCase):
     def test_a_node_that_never_joined_can_be_removed_and_changes_continue(self):
         with Cluster() as cluster:
             self.change(cluster, "AddNode", node_id=4, address="127.0.0.1:1")
-            self.assertIn("node 4 is not responding", cluster.said("operator", "cluster", "add-node", 4, "127.0.0.1:1", "--timeout", "10s", code=9))
+            self.assertIn(
+                "node 4 is not responding",
+                cluster.said("operator", "cluster", "add-node", 4, "127.0.0.1:1", "--timeout", "10s", code=9),
+            )
             self.change(cluster, "RemoveNode", node_id=4)
             eventually("the node is removed", lambda: len(cluster.status(cluster.leader()).nodes) == 3)
             # Removing the reachable follower would leave two voters, of which one is dead.
             dead, other = cluster.followers()
             dead.kill()
             leader = cluster.leader()
-            eventually("the node is unreachable", lambda: [n for n in cluster.status(leader).nodes if n.id == dead.id][0].link == "unreachable")
+            eventually(
+                "the node is unreachable",
+                lambda: [n for n in cluster.status(leader).nodes if n.id == dead.id][0].link == "unreachable",
+            )
             with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "only 1 of 2 voters would be reachable"):
                 cluster.call("operator", "Cluster", "RemoveNode", leader, timeout=10, node_id=other.id)
             self.change(cluster, "RemoveNode", node_id=dead.id)
@@ -163,10 +172,16 @@ class Membership(unittest.TestCase):
             self.assertIn("only operators", cluster.said("dev1", "cluster", "prefer", best.id, code=2))
             cluster.said("operator", "cluster", "prefer", best.id, other.id)
             eventually("the preferred node leads", lambda: cluster.leader() is best, pause_s=0.2)
-            self.assertIn(f"preferred  node {best.id}, then {other.id}\n", cluster.said("operator", "cluster", "status", node=best))
+            self.assertIn(
+                f"preferred  node {best.id}, then {other.id}\n",
+                cluster.said("operator", "cluster", "status", node=best),
+            )
             cluster.said("operator", "cluster", "prefer", "--clear")
             self.assertEqual(list(cluster.status(best).preference.nodes), [])
-            self.assertRegex(cluster.said("auditor", "audit", "query", "--type", "LEADER_PREFERRED"), "LEADER_PREFERRED.*user:operator")
+            self.assertRegex(
+                cluster.said("auditor", "audit", "query", "--type", "LEADER_PREFERRED"),
+                "LEADER_PREFERRED.*user:operator",
+            )
 
 
 if __name__ == "__main__":

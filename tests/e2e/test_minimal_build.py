@@ -12,7 +12,9 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
 def run(*command, **environment):
-    return subprocess.run(command, env=os.environ | environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=1500)
+    return subprocess.run(
+        command, env=os.environ | environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=1500
+    )
 
 
 class MinimalBuildTest(unittest.TestCase):
@@ -21,8 +23,19 @@ class MinimalBuildTest(unittest.TestCase):
         cls.dir = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="lapse-minimal-")))
         build = cls.dir / "build"
         cls.lapse, cls.lapsed = build / "client/lapse", build / "node/lapsed"
-        for command in (["meson", "setup", build, ROOT, "-Dauto_features=disabled", "-Dbuildtype=debug", "-Dc_args=-g0", "-Dwerror=true"],
-                        ["ninja", "-C", build, "node/lapsed", "client/lapse"]):
+        for command in (
+            [
+                "meson",
+                "setup",
+                build,
+                ROOT,
+                "-Dauto_features=disabled",
+                "-Dbuildtype=debug",
+                "-Dc_args=-g0",
+                "-Dwerror=true",
+            ],
+            ["ninja", "-C", build, "node/lapsed", "client/lapse"],
+        ):
             result = run(*command)
             assert result.returncode == 0, result.stdout[-4000:]
 
@@ -31,7 +44,13 @@ class MinimalBuildTest(unittest.TestCase):
         self.assertIn(option, result.stdout)
 
     def test_the_programs_link_no_optional_library(self):
-        libraries = run("readelf", "--dynamic", self.lapse, self.lapsed, *filter(pathlib.Path.is_file, self.lapse.parent.glob("lapse-*"))).stdout
+        libraries = run(
+            "readelf",
+            "--dynamic",
+            self.lapse,
+            self.lapsed,
+            *filter(pathlib.Path.is_file, self.lapse.parent.glob("lapse-*")),
+        ).stdout
         self.assertIn("libuv", libraries)
         self.assertNotRegex(libraries, "libsystemd|libmariadb|libpam")
 
@@ -39,7 +58,9 @@ class MinimalBuildTest(unittest.TestCase):
         for command in "provisioner", "probe":
             with self.subTest(command):
                 config = self.dir / f"{command}.conf"
-                config.write_text(re.sub(r"(?m)^kind = .*", "kind = mariadb", run(self.lapse, command, "--example").stdout))
+                config.write_text(
+                    re.sub(r"(?m)^kind = .*", "kind = mariadb", run(self.lapse, command, "--example").stdout)
+                )
                 self.assert_rejected(run(self.lapse, command, "--config", config), "-Dmariadb=enabled")
 
     def test_a_node_that_systemd_expects_notifications_from_does_not_start(self):

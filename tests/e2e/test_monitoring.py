@@ -45,8 +45,14 @@ RUNBOOK = re.compile(r"runbook: ([^#\n]+)#(.+)")
 
 
 def promtool(*args, where=MONITORING):
-    return subprocess.run(["promtool", *args], cwd=where, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, text=True)
+    return subprocess.run(
+        ["promtool", *args],
+        cwd=where,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
 
 
 def require(truth, complaint):
@@ -76,11 +82,18 @@ def check_tests_notice(alerts, thorough):
     names = {name for name, _, _ in ALERT.findall(alerts)}
     require(len(names) == alerts.count("- alert:"), "an alert's expr doesn't end with a comparison and a whole number")
     waiting = {name for name in names if re.search(rf"alert: {name}\n.*\n +for:", alerts)}
-    changes = [("threshold", THRESHOLD, 1, names), ("threshold", THRESHOLD, -1, names), ("time", WAIT, 1, waiting), ("time", WAIT, -1, waiting)]
+    changes = [
+        ("threshold", THRESHOLD, 1, names),
+        ("threshold", THRESHOLD, -1, names),
+        ("time", WAIT, 1, waiting),
+        ("time", WAIT, -1, waiting),
+    ]
     for what, pattern, step, concerned in changes if thorough else changes[:1]:
         changed = pattern.sub(lambda found: f"{found[1]}{int(found[2]) + step}", alerts)
         unnoticed = concerned - failing_tests(changed)
-        require(not unnoticed, f"no test notices when the {what} changes by {step:+} in: {', '.join(sorted(unnoticed))}")
+        require(
+            not unnoticed, f"no test notices when the {what} changes by {step:+} in: {', '.join(sorted(unnoticed))}"
+        )
 
 
 def anchors(document):
@@ -105,15 +118,29 @@ class Prometheus(Process):
     def __init__(self, cluster, point_ports, prober_port):
         self.port = free_ports(1)[0]
         config, nodes = cluster.dir / "prometheus.yml", [f"127.0.0.1:{node.http_port}" for node in cluster.nodes]
-        config.write_text(shipped("dist/monitoring/prometheus.yml", {
-            "lapse1.example.org:7402, lapse2.example.org:7402, lapse3.example.org:7402": ", ".join(nodes),
-            "web1.example.org:7483, db1.example.org:7483": ", ".join(f"127.0.0.1:{port}" for port in point_ports),
-            "probe1.example.org:7483": f"127.0.0.1:{prober_port}",
-            "interval: 15s": "interval: 1s",
-            ALERTS: str(MONITORING / ALERTS),
-        }))
-        super().__init__("prometheus", cluster.dir, "prometheus", f"--config.file={config}", "--log.level=warn",
-                         f"--storage.tsdb.path={cluster.dir}/prometheus", f"--web.listen-address=127.0.0.1:{self.port}")
+        config.write_text(
+            shipped(
+                "dist/monitoring/prometheus.yml",
+                {
+                    "lapse1.example.org:7402, lapse2.example.org:7402, lapse3.example.org:7402": ", ".join(nodes),
+                    "web1.example.org:7483, db1.example.org:7483": ", ".join(
+                        f"127.0.0.1:{port}" for port in point_ports
+                    ),
+                    "probe1.example.org:7483": f"127.0.0.1:{prober_port}",
+                    "interval: 15s": "interval: 1s",
+                    ALERTS: str(MONITORING / ALERTS),
+                },
+            )
+        )
+        super().__init__(
+            "prometheus",
+            cluster.dir,
+            "prometheus",
+            f"--config.file={config}",
+            "--log.level=warn",
+            f"--storage.tsdb.path={cluster.dir}/prometheus",
+            f"--web.listen-address=127.0.0.1:{self.port}",
+        )
 
     def query(self, expression):
         """Returns (labels, value) for each sample. It omits NaN, which is the quantile of an empty histogram."""
@@ -129,15 +156,19 @@ class Prometheus(Process):
         """Waits until all `targets` targets are up and have been scraped `times` more times."""
         scraped = "min(count_over_time(up[1h]))"
         enough = self.number(scraped) + times
-        eventually("everything is scraped", pause_s=0.2,
-                   attempt=lambda: self.number("sum(up)") == targets and self.number(scraped) >= enough)
+        eventually(
+            "everything is scraped",
+            pause_s=0.2,
+            attempt=lambda: self.number("sum(up)") == targets and self.number(scraped) >= enough,
+        )
 
 
 def agent(cluster, metrics_port):
     """Returns an agent that exposes its metrics as documented. Only the address is changed."""
     certificate, key, ca_file = cluster.pki.files("proxy1")
     config = cluster.dir / "agent.conf"
-    config.write_text(f"""
+    config.write_text(
+        f"""
 [cluster]
 endpoints = {",".join(node.endpoint for node in cluster.nodes)}
 certificate = {certificate}
@@ -150,7 +181,11 @@ termination = sessions
 [local]
 listen = unix:{cluster.dir}/local.sock
 state = {cluster.dir}/sessions
-""" + block("docs/operations/monitoring.md", "[metrics]", heading="## Collect metrics").replace("0.0.0.0:7483", f"127.0.0.1:{metrics_port}"))
+"""
+        + block("docs/operations/monitoring.md", "[metrics]", heading="## Collect metrics").replace(
+            "0.0.0.0:7483", f"127.0.0.1:{metrics_port}"
+        )
+    )
     return Process("agent", cluster.dir, LAPSE, "agent", "--config", config)
 
 
@@ -158,6 +193,7 @@ def proxy(cluster, at_the_end):
     """Returns a proxy for a new database, whose standing access the proxy lists."""
     from postgres import Postgres
     from test_proxy import SCHEMA, Proxy
+
     server = at_the_end.enter_context(Postgres())
     server.sql(SCHEMA)
     return Proxy(types.SimpleNamespace(cluster=cluster, server=server))
@@ -166,6 +202,7 @@ def proxy(cluster, at_the_end):
 def prober(cluster, at_the_end):
     """Returns a prober that tests a new web server every second."""
     from prober import Prober, Web
+
     directory = cluster.dir / "web"
     directory.mkdir()
     cluster.dir.chmod(0o755)  # The nginx worker runs as another user.
@@ -203,10 +240,16 @@ def check_exposure_alert(cluster, prometheus):
     with Point(cluster, "worker", scope=["queue/*"], ends="SESSIONS") as point:
         point.goodbye(not_ended=True)
         eventually("the point has left", lambda: not point.reader.is_alive())
-    eventually("all nodes count the exposure", lambda: prometheus.number("count(lapse_exposures == 1)") == 3 and prometheus.query(alert))
-    exposure, = cluster.call("operator", "Enforcement", "ListExposures").exposures
+    eventually(
+        "all nodes count the exposure",
+        lambda: prometheus.number("count(lapse_exposures == 1)") == 3 and prometheus.query(alert),
+    )
+    (exposure,) = cluster.call("operator", "Enforcement", "ListExposures").exposures
     cluster.call("operator", "Enforcement", "ResolveExposure", id=exposure.id, reason="no job is running")
-    eventually("the alert clears", lambda: prometheus.number("count(lapse_exposures == 0)") == 3 and not prometheus.query(alert))
+    eventually(
+        "the alert clears",
+        lambda: prometheus.number("count(lapse_exposures == 0)") == 3 and not prometheus.query(alert),
+    )
 
 
 def dashboard_queries():
@@ -224,10 +267,12 @@ def dashboard_queries():
 def check_on_cluster(queries):
     """Returns the queries that have no result."""
     with Cluster() as cluster, contextlib.ExitStack() as at_the_end:
-        metrics_port, = free_ports(1)
+        (metrics_port,) = free_ports(1)
         tester, database = prober(cluster, at_the_end), proxy(cluster, at_the_end)
         gateway = at_the_end.enter_context(Gateway(cluster, "idle", ["cat"], lease_ms=3000))
-        prometheus = Prometheus(cluster, (metrics_port, database.metrics_port, gateway.metrics_port), tester.metrics_port)
+        prometheus = Prometheus(
+            cluster, (metrics_port, database.metrics_port, gateway.metrics_port), tester.metrics_port
+        )
         for process in (agent(cluster, metrics_port), database, tester, prometheus):
             at_the_end.callback(process.stop)
             process.start()
@@ -236,8 +281,7 @@ def check_on_cluster(queries):
         eventually("the target is probed", lambda: tester.metric("lapse_probe_rounds_total", "reports") >= 2)
         prometheus.wait_scraped(7, times=3)
         # LapseCoreSlow is excluded, because a busy machine can raise it.
-        eventually("no alert is active",
-                   lambda: not prometheus.query('ALERTS{alertname!="LapseCoreSlow"}'))
+        eventually("no alert is active", lambda: not prometheus.query('ALERTS{alertname!="LapseCoreSlow"}'))
         empty = [f"{name}: {expression}" for name, expression in queries if not prometheus.query(expression)]
         check_exposure_alert(cluster, prometheus)
         cluster.nodes[2].kill()

@@ -31,9 +31,11 @@ class MultipathTest(unittest.TestCase):
         cls.listener.listen()
         certificate, key, ca = cls.cluster.pki.files("proxy1")
         config = cls.cluster.dir / "agent.conf"
-        config.write_text(f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
-                          f"[point]\nid = web1\nscope = web/*\nstate-directory = {cls.cluster.dir}/agent\n"
-                          f"[http]\nlisten = 127.0.0.1:{cls.agent_port}\n[connections]\nports = {cls.port}\n")
+        config.write_text(
+            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
+            f"[point]\nid = web1\nscope = web/*\nstate-directory = {cls.cluster.dir}/agent\n"
+            f"[http]\nlisten = 127.0.0.1:{cls.agent_port}\n[connections]\nports = {cls.port}\n"
+        )
         cls.agent = Process("agent", cls.cluster.dir, LAPSE, "agent", "--config", config).start()
         cls.addClassCleanup(cls.agent.stop)
         cls.wait_ready()
@@ -73,10 +75,20 @@ class MultipathTest(unittest.TestCase):
     def admit(self, client_port):
         """Returns a grant under which the agent has admitted the connection from this port."""
         grant = self.cluster.request_active(resource=f"web/{next(self.numbers)}", actions=["read"])
-        check = json.dumps({"subject": principal("dev1"), "resource": grant.resource, "action": "read", "revision": grant.revision,
-                            "connection": f"127.0.0.1 {client_port} 127.0.0.1 {self.port} HTTP/1.1"})
-        eventually("the agent permits the request",
-                   lambda: '"permit":true' in fetch(self.agent_port, "/v1/check", {"Content-Type": "application/json"}, "POST", check)[2])
+        check = json.dumps(
+            {
+                "subject": principal("dev1"),
+                "resource": grant.resource,
+                "action": "read",
+                "revision": grant.revision,
+                "connection": f"127.0.0.1 {client_port} 127.0.0.1 {self.port} HTTP/1.1",
+            }
+        )
+        eventually(
+            "the agent permits the request",
+            lambda: '"permit":true'
+            in fetch(self.agent_port, "/v1/check", {"Content-Type": "application/json"}, "POST", check)[2],
+        )
         return grant
 
     def revoke(self, grant, *flags):
@@ -120,7 +132,9 @@ class MultipathTest(unittest.TestCase):
         self.agent.start()
         self.wait_ready()
         self.cluster.wait_replaced("web1")
-        self.assertNotEqual(self.revoke(grant, "--wait", "--timeout", "2s"), 0)  # The timeout gives the agent time to report success too early.
+        self.assertNotEqual(
+            self.revoke(grant, "--wait", "--timeout", "2s"), 0
+        )  # The timeout gives the agent time to report success too early.
         self.assert_exposure_lasts_until_closed(server)
 
 

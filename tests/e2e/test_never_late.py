@@ -14,7 +14,11 @@ def wait_for_end(test, cluster, grant, node):
     g = messages("grant")
     stream = cluster.watch("proxy1", node, snapshot=True)
     for item in stream:
-        if item.WhichOneof("kind") == "event" and item.event.grant.id == grant.id and item.event.grant.state not in (g.PENDING, g.APPROVED, g.ACTIVE):
+        if (
+            item.WhichOneof("kind") == "event"
+            and item.event.grant.id == grant.id
+            and item.event.grant.state not in (g.PENDING, g.APPROVED, g.ACTIVE)
+        ):
             stream.cancel()
             return item.event
         if item.WhichOneof("kind") == "snapshot_end" and item.snapshot_end.time_ms > grant.deadline_ms:
@@ -36,14 +40,22 @@ class NeverLate(unittest.TestCase):
                 while cluster.status(survivor).time_ms < grant.deadline_ms - 150:
                     time.sleep(0.005)
                 leader.kill()
-                event = next(item.event for item in watch if item.WhichOneof("kind") == "event" and item.event.grant.id == grant.id)
+                event = next(
+                    item.event
+                    for item in watch
+                    if item.WhichOneof("kind") == "event" and item.event.grant.id == grant.id
+                )
                 watch.cancel()
                 self.assertEqual(event.type, g.EVENT_EXPIRED)
                 self.assertEqual(event.grant.deadline_ms, grant.deadline_ms, "the deadline was moved")
                 self.assertGreaterEqual(event.time_ms, grant.deadline_ms)
-                response = cluster.grants("proxy1", "Check", survivor, subject=principal("dev1"), resource="db/prod/orders", action="read")
+                response = cluster.grants(
+                    "proxy1", "Check", survivor, subject=principal("dev1"), resource="db/prod/orders", action="read"
+                )
                 self.assertFalse(response.allowed)
-                print(f"leader killed before the deadline; expired {event.time_ms - grant.deadline_ms} ms after it (cluster time)")
+                print(
+                    f"leader killed before the deadline; expired {event.time_ms - grant.deadline_ms} ms after it (cluster time)"
+                )
                 leader.start()
                 cluster.wait_ready()
 
@@ -62,7 +74,9 @@ class NeverLate(unittest.TestCase):
                         self.assertLessEqual(response.valid_for_ms, grant.deadline_ms - response.time_ms)
                 if not any(a.allowed for a in responses) and responses[0].time_ms > grant.deadline_ms + 200:
                     break
-            self.assertGreater(allowed_until, grant.deadline_ms - 500, "access must be allowed until shortly before the deadline")
+            self.assertGreater(
+                allowed_until, grant.deadline_ms - 500, "access must be allowed until shortly before the deadline"
+            )
 
     def test_G3_never_late_a_dead_cluster_does_not_prolong_a_grant(self):
         g = messages("grant")
@@ -74,10 +88,16 @@ class NeverLate(unittest.TestCase):
             for node in cluster.nodes:
                 node.start()
             cluster.wait_ready()
-            response = cluster.grants("proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
+            response = cluster.grants(
+                "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read"
+            )
             self.assertFalse(response.allowed)
-            ended = eventually("the grant expires", lambda: [x for x in [cluster.grants("auditor", "Get", grant_id=grant.id).grant]
-                                                     if x.state == g.EXPIRED])[0]
+            ended = eventually(
+                "the grant expires",
+                lambda: [
+                    x for x in [cluster.grants("auditor", "Get", grant_id=grant.id).grant] if x.state == g.EXPIRED
+                ],
+            )[0]
             self.assertEqual(ended.deadline_ms, grant.deadline_ms)
 
     def test_a_paused_leader_serves_no_stale_read(self):
@@ -89,7 +109,9 @@ class NeverLate(unittest.TestCase):
             leader.pause()
             revoked = cluster.grants("operator", "Revoke", others[0], grant_id=grant.id, reason="while paused")
             leader.resume()
-            response = cluster.grants("proxy1", "Check", leader, subject=principal("dev1"), resource="db/prod/orders", action="read")
+            response = cluster.grants(
+                "proxy1", "Check", leader, subject=principal("dev1"), resource="db/prod/orders", action="read"
+            )
             self.assertFalse(response.allowed)
             self.assertGreaterEqual(response.revision, revoked.revision)
 

@@ -88,12 +88,15 @@ class AgentCase(test_programs.ProgramsCase, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(settings=harness.LONG_LEASES))
-        cls.agent_port, = free_ports(1)
+        (cls.agent_port,) = free_ports(1)
         config, address = cls.write_agent_config(), f"unix:{cls.cluster.dir}/agent.sock"
         config.write_text(config.read_text().replace(f"listen = 127.0.0.1:{cls.agent_port}", f"listen = {address}"))
         cls.agent = Process("agent", cls.cluster.dir, LAPSE, "agent", "--config", config).start()
         cls.addClassCleanup(cls.agent.stop)
-        cls.environment = cls.cluster.environment("proxy1") | {"LAPSE_AGENT": address, "LAPSE_TEST_PKI": str(cls.cluster.pki.dir)}
+        cls.environment = cls.cluster.environment("proxy1") | {
+            "LAPSE_AGENT": address,
+            "LAPSE_TEST_PKI": str(cls.cluster.pki.dir),
+        }
 
     @classmethod
     def run_in(cls, directory, *command):
@@ -114,7 +117,7 @@ class Packages(AgentCase):
         threading.Thread(target=target.serve_forever, daemon=True).start()
         self.addCleanup(target.server_close)
         self.addCleanup(target.shutdown)
-        port, = free_ports(1)
+        (port,) = free_ports(1)
         self.start(*command, f"127.0.0.1:{port}", f"127.0.0.1:{target.server_address[1]}")
         return port
 
@@ -125,7 +128,9 @@ class Packages(AgentCase):
             return client if client.is_receiving_orders() else None
         return None
 
-    def assert_nothing_arrives_after_revocation(self, port, resource="web/reports", template="GET / HTTP/1.0\r\nAuthorization: Bearer {}\r\n\r\n"):
+    def assert_nothing_arrives_after_revocation(
+        self, port, resource="web/reports", template="GET / HTTP/1.0\r\nAuthorization: Bearer {}\r\n\r\n"
+    ):
         for kills_leader in False, True:
             with self.subTest(kills_leader=kills_leader):
                 grant = self.cluster.request_active(resource=resource, actions=["read"])
@@ -139,7 +144,9 @@ class Packages(AgentCase):
                     self.addCleanup(leader.start)
                 self.assertIn("ENFORCED", self.revoke(grant))
                 delivered = client.count_delivered()
-                self.assertLessEqual(client.read_to_end(delivered), delivered, "G5: data arrived after a successful revocation")
+                self.assertLessEqual(
+                    client.read_to_end(delivered), delivered, "G5: data arrived after a successful revocation"
+                )
                 self.assertIsNone(self.try_client(port, request))
 
     def test_G5_go_middleware_sends_nothing_after_a_revocation(self):
@@ -161,16 +168,41 @@ class Packages(AgentCase):
 
     def test_G5_guard_example_sends_nothing_after_a_revocation(self):
         executable, library, (port,) = self.cluster.dir / "guard_server", BUILD / "client", free_ports(1)
-        run("cc", "-Wall", "-Wextra", "-Werror", EXAMPLES / "guard_server.c", f"-I{ROOT}/client/lib/include", f"-I{ROOT}", f"-I{library}",
-            f"-L{library}", f"-Wl,-rpath,{library}", "-llapse", "-lcrypto", "-pthread", "-o", executable)
+        run(
+            "cc",
+            "-Wall",
+            "-Wextra",
+            "-Werror",
+            EXAMPLES / "guard_server.c",
+            f"-I{ROOT}/client/lib/include",
+            f"-I{ROOT}",
+            f"-I{library}",
+            f"-L{library}",
+            f"-Wl,-rpath,{library}",
+            "-llapse",
+            "-lcrypto",
+            "-pthread",
+            "-o",
+            executable,
+        )
         self.start(executable, port)
         self.assert_nothing_arrives_after_revocation(port, "web/feed", "{}\n")
 
     def test_watch_example_follows_grants_and_locks(self):
-        program = self.start(f"PYTHONPATH={harness.generated()}", sys.executable, EXAMPLES / "watch_access.py", "user:dev1", "web/wiki/home", "read")
+        program = self.start(
+            f"PYTHONPATH={harness.generated()}",
+            sys.executable,
+            EXAMPLES / "watch_access.py",
+            "user:dev1",
+            "web/wiki/home",
+            "read",
+        )
 
         def wait_for(decision):
-            eventually(f"the example prints {decision}", lambda: [word for word in program.log().splitlines() if word in ("allow", "deny")][-1:] == [decision])
+            eventually(
+                f"the example prints {decision}",
+                lambda: [word for word in program.log().splitlines() if word in ("allow", "deny")][-1:] == [decision],
+            )
 
         wait_for("deny")
         grant = self.cluster.request_active(resource="web/wiki/*", actions=["read"])
@@ -191,7 +223,7 @@ class Packages(AgentCase):
 
     def test_guide_quotes_the_examples(self):
         for language, example in ("go", GO / "examples/httpproxy/main.go"), ("js", NODEJS / "examples/http-proxy.js"):
-            quoted, = documents.blocks(GUIDE, language)
+            (quoted,) = documents.blocks(GUIDE, language)
             self.assertIn(" ".join(quoted.split()), " ".join(example.read_text().split()))
 
 

@@ -37,8 +37,16 @@ TOOL, TOOL_RUNS_ON = "lapse-test-tool", "lapse-test-runs-on"
 USER = "nobody"  # The user that invokes sudo. It exists on every system.
 
 # A command prefix that denies the agent write access to cgroups, as in most containers.
-WITHOUT_CGROUPS = ("unshare", "--mount", "--propagation", "private", "sh", "-c",
-                   "for tree in /sys/fs/cgroup /sys/fs/cgroup/unified; do ! mountpoint -q $tree || mount -o remount,bind,ro $tree; done; exec \"$@\"", "sh")
+WITHOUT_CGROUPS = (
+    "unshare",
+    "--mount",
+    "--propagation",
+    "private",
+    "sh",
+    "-c",
+    'for tree in /sys/fs/cgroup /sys/fs/cgroup/unified; do ! mountpoint -q $tree || mount -o remount,bind,ro $tree; done; exec "$@"',
+    "sh",
+)
 
 # A program that forks repeatedly after it is signalled, with each parent exiting at once. It appends to a file for as long as it runs.
 HOPPER = """
@@ -81,13 +89,14 @@ class Agent:
     def __init__(self, cluster):
         self.cluster, self.dir = cluster, cluster.dir
         self.socket, self.state, self.log_path = self.dir / "local.sock", self.dir / "sessions", self.dir / "agent.log"
-        self.http_port, = free_ports(1)
+        (self.http_port,) = free_ports(1)
         self.process = None
         self.write_config()
 
     def write_config(self, lease_ms=10000, more=""):
         certificate, key, ca = self.cluster.pki.files("proxy1")
-        (self.dir / "agent.conf").write_text(f"""
+        (self.dir / "agent.conf").write_text(
+            f"""
 [cluster]
 endpoints = {",".join(node.endpoint for node in self.cluster.nodes)}
 certificate = {certificate}
@@ -104,12 +113,17 @@ listen = 127.0.0.1:{self.http_port}
 listen = unix:{self.socket}
 state = {self.state}
 {more}
-""")
+"""
+        )
 
     def start(self, *prefix):
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen([*prefix, str(LAPSE), "agent", "--config", str(self.dir / "agent.conf")],
-                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                [*prefix, str(LAPSE), "agent", "--config", str(self.dir / "agent.conf")],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
         eventually("the agent decides", self.is_ready)
         return self
 
@@ -155,7 +169,14 @@ class Session:
         self.pids_path.write_text("")
         self.pids_path.chmod(0o666)
         script = SESSION.format(pids=self.pids_path)
-        self.process = subprocess.Popen([*args, script], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **kwargs)
+        self.process = subprocess.Popen(
+            [*args, script],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            **kwargs,
+        )
         test.addCleanup(self.clean)
         eventually("the session runs", self.runs)
 
@@ -204,11 +225,15 @@ class PamTest(unittest.TestCase):
         service("lapse-test-counted", "%i", "host/counted", "sudo")
         service("lapse-test-wrong", "%u", "host/%h", "login", "end_session=yes")
         service("sshd", "%u", "host/ssh", "ssh")
-        pathlib.Path("/etc/pam.d/lapse-test-account").write_text("auth required pam_permit.so\n" + line("account", "%i", "host/account", "sudo") +
-                                                                 "session required pam_permit.so\n")
+        pathlib.Path("/etc/pam.d/lapse-test-account").write_text(
+            "auth required pam_permit.so\n"
+            + line("account", "%i", "host/account", "sudo")
+            + "session required pam_permit.so\n"
+        )
         pathlib.Path("/etc/pam.d/lapse-test-token").write_text(line("auth", "%u", "host/%h", "login"))
         # Each PAM service has its own sudo user.
-        pathlib.Path("/etc/sudoers").write_text(f"""
+        pathlib.Path("/etc/sudoers").write_text(
+            f"""
 bin ALL=(ALL:ALL) NOPASSWD: ALL
 {USER} ALL=(ALL:ALL) NOPASSWD: ALL
 daemon ALL=(ALL:ALL) NOPASSWD: ALL
@@ -218,16 +243,27 @@ Defaults:{USER} pam_service=lapse-test-sudo
 Defaults:daemon pam_service=lapse-test-counted
 Defaults:games pam_service={TOOL_RUNS_ON}
 Defaults:sys pam_service=lapse-test-account
-""")
+"""
+        )
 
     # --- Grants
 
     def grant(self, user, resource, action, duration_ms=600_000, **fields):
         """Creates an active grant and waits until the agent has received it."""
-        asked = self.cluster.grants("dev1", "Request", subject=f"user:{user}", resource=resource, actions=[action],
-                                    justification="look at the disk", duration_ms=duration_ms, **fields)
+        asked = self.cluster.grants(
+            "dev1",
+            "Request",
+            subject=f"user:{user}",
+            resource=resource,
+            actions=[action],
+            justification="look at the disk",
+            duration_ms=duration_ms,
+            **fields,
+        )
         grant = self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id, comment="go ahead").grant
-        self.agent.send({"op": "check", "subject": "user:x", "resource": resource, "action": action, "revision": grant.revision})
+        self.agent.send(
+            {"op": "check", "subject": "user:x", "resource": resource, "action": action, "revision": grant.revision}
+        )
         self.addCleanup(self.revoke_quietly, grant)
         return grant
 
@@ -238,10 +274,14 @@ Defaults:sys pam_service=lapse-test-account
             pass  # The grant has already ended.
 
     def revoke(self, grant, **fields):
-        return self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=ENFORCED_WAIT, **fields).barrier
+        return self.cluster.grants(
+            "oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=ENFORCED_WAIT, **fields
+        ).barrier
 
     def exposures(self, grant):
-        return [each for each in self.cluster.exposures("host1") if grant.id in [listed.grant_id for listed in each.grants]]
+        return [
+            each for each in self.cluster.exposures("host1") if grant.id in [listed.grant_id for listed in each.grants]
+        ]
 
     def wait_resolved(self, grant):
         self.cluster.wait_replaced("host1")
@@ -254,17 +294,35 @@ Defaults:sys pam_service=lapse-test-account
     # --- Programs
 
     def pamtester(self, service, user, *operations):
-        done = subprocess.run(["pamtester", service, user, *operations], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              timeout=harness.WAIT_TIMEOUT_S)
+        done = subprocess.run(
+            ["pamtester", service, user, *operations],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=harness.WAIT_TIMEOUT_S,
+        )
         return done.returncode, done.stdout
 
     def sudo(self, *command, user=USER):
-        done = subprocess.run(["sudo", "-n", *command], user=user, group="nogroup", extra_groups=[], cwd="/", stdin=subprocess.DEVNULL,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_TIMEOUT_S)
+        done = subprocess.run(
+            ["sudo", "-n", *command],
+            user=user,
+            group="nogroup",
+            extra_groups=[],
+            cwd="/",
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=harness.WAIT_TIMEOUT_S,
+        )
         return done.returncode, done.stdout
 
     def sudo_session(self, name, user=USER, target="root"):
-        return Session(self, name, "sudo", "-n", "-u", target, "sh", "-c", user=user, group="nogroup", extra_groups=[], cwd="/")
+        return Session(
+            self, name, "sudo", "-n", "-u", target, "sh", "-c", user=user, group="nogroup", extra_groups=[], cwd="/"
+        )
 
     @contextlib.contextmanager
     def agent_of(self, *prefix):
@@ -308,10 +366,18 @@ Defaults:sys pam_service=lapse-test-account
         (directory / "dev").mkdir()
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
             log.bind(str(directory / "log"))
-            script = ('mount --rbind /dev "$0/dev" && mount -t tmpfs -o mode=755 lapse-test /dev && ln -s "$0"/dev/* /dev/ && ln -sf "$0/log" /dev/log && '
-                      'exec "$@"')
-            done = subprocess.run(["unshare", "--mount", "--propagation", "private", "sh", "-c", script, str(directory), *command], stdin=subprocess.DEVNULL,
-                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_TIMEOUT_S)
+            script = (
+                'mount --rbind /dev "$0/dev" && mount -t tmpfs -o mode=755 lapse-test /dev && ln -s "$0"/dev/* /dev/ && ln -sf "$0/log" /dev/log && '
+                'exec "$@"'
+            )
+            done = subprocess.run(
+                ["unshare", "--mount", "--propagation", "private", "sh", "-c", script, str(directory), *command],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+                timeout=harness.WAIT_TIMEOUT_S,
+            )
             log.setblocking(False)
             lines = []
             with contextlib.suppress(BlockingIOError):
@@ -349,33 +415,74 @@ Defaults:sys pam_service=lapse-test-account
         page = "docs/man/pam_lapse.8"
         for action, who, pam_user in (("sudo", ["-I", "ruser=dev1"], "root"), ("ssh", [], "dev1")):
             lines = documents.block(page, f"action={action}", "session required")
-            pathlib.Path("/etc/pam.d/lapse-test-page").write_text(lines.replace("pam_lapse.so", f"{MODULE} socket={self.agent.socket}"))
+            pathlib.Path("/etc/pam.d/lapse-test-page").write_text(
+                lines.replace("pam_lapse.so", f"{MODULE} socket={self.agent.socket}")
+            )
             # Use the host name from the manual page.
-            try_login = lambda: harness.run("unshare", "--uts", "sh", "-c", 'hostname web1 && exec "$@"', "sh", "pamtester", *who, "lapse-test-page", pam_user,
-                                         "acct_mgmt", "open_session", "close_session", check=False).returncode
+            try_login = lambda: harness.run(
+                "unshare",
+                "--uts",
+                "sh",
+                "-c",
+                'hostname web1 && exec "$@"',
+                "sh",
+                "pamtester",
+                *who,
+                "lapse-test-page",
+                pam_user,
+                "acct_mgmt",
+                "open_session",
+                "close_session",
+                check=False,
+            ).returncode
             self.assertNotEqual(try_login(), 0, action)
             command = documents.block(page, "lapse request").replace("--action sudo", f"--action {action}")
-            grant = harness.run("bash", "-c", f"{command.strip()} --output id", env=self.cluster.environment("dev1")).stdout.strip()
+            grant = harness.run(
+                "bash", "-c", f"{command.strip()} --output id", env=self.cluster.environment("dev1")
+            ).stdout.strip()
             self.addCleanup(self.revoke_quietly, self.cluster.grants("oncall", "Approve", grant_id=grant).grant)
             eventually(f"the user is admitted for {action}", lambda: try_login() == 0)
 
     def test_a_grants_token_authenticates_its_subject(self):
         host = f"host/{socket.gethostname().lower()}"
         mine, theirs = self.grant("dev1", host, "login"), self.grant("dev2", host, "login")
-        token = {grant.id: self.cluster.said(user, "token", grant.id, "--output", "id").strip() for user, grant in (("dev1", mine), ("dev2", theirs))}
-        is_admitted = lambda user, password: subprocess.run(["pamtester", "lapse-test-token", user, "authenticate"], input=password + "\n", text=True,
-                                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=harness.WAIT_TIMEOUT_S).returncode == 0
+        token = {
+            grant.id: self.cluster.said(user, "token", grant.id, "--output", "id").strip()
+            for user, grant in (("dev1", mine), ("dev2", theirs))
+        }
+        is_admitted = (
+            lambda user, password: subprocess.run(
+                ["pamtester", "lapse-test-token", user, "authenticate"],
+                input=password + "\n",
+                text=True,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                timeout=harness.WAIT_TIMEOUT_S,
+            ).returncode
+            == 0
+        )
         eventually("dev1 is admitted", lambda: is_admitted("dev1", token[mine.id]))
-        for user, password in (("dev1", token[theirs.id]), ("dev2", token[mine.id]), ("dev1", token[mine.id][:-1]), ("dev1", "secret"), ("dev1", "")):
+        for user, password in (
+            ("dev1", token[theirs.id]),
+            ("dev2", token[mine.id]),
+            ("dev1", token[mine.id][:-1]),
+            ("dev1", "secret"),
+            ("dev1", ""),
+        ):
             self.assertFalse(is_admitted(user, password), (user, password))
         self.revoke(mine)
         self.assertFalse(is_admitted("dev1", token[mine.id]))
 
-    @unittest.skipUnless(is_installed() and pathlib.Path("/usr/lib/mysql/plugin/auth_pam.so").exists(), "MariaDB is not installed: install mariadb-server")
+    @unittest.skipUnless(
+        is_installed() and pathlib.Path("/usr/lib/mysql/plugin/auth_pam.so").exists(),
+        "MariaDB is not installed: install mariadb-server",
+    )
     def test_mariadb_takes_a_grants_token_for_a_password(self):
         """Uses the configuration from the manual page."""
         lines = documents.block("docs/man/pam_lapse.8", "auth required", "db/prod/orders")
-        pathlib.Path("/etc/pam.d/mariadb").write_text(lines.replace("pam_lapse.so", f"{MODULE} socket={self.agent.socket}").replace("db/prod", "host"))
+        pathlib.Path("/etc/pam.d/mariadb").write_text(
+            lines.replace("pam_lapse.so", f"{MODULE} socket={self.agent.socket}").replace("db/prod", "host")
+        )
         server = self.enterContext(Mariadb("mysql", ["--plugin-load-add=auth_pam"]))
         server.sql("CREATE USER dev1 IDENTIFIED VIA pam USING 'mariadb'")
         grant = self.grant("dev1", "host/orders", "connect")
@@ -400,19 +507,46 @@ Defaults:sys pam_service=lapse-test-account
         """Uses Debian's PAM files, but accepts every password."""
         services = pathlib.Path("/etc/pam.d")
         before = {path: path.read_text() for path in services.iterdir()}
-        self.addCleanup(lambda: [path.write_text(before[path]) if path in before else path.unlink() for path in services.iterdir()])
+        self.addCleanup(
+            lambda: [path.write_text(before[path]) if path in before else path.unlink() for path in services.iterdir()]
+        )
         debians = pathlib.Path(f"/proc/{os.getppid()}/root/etc/pam.d")  # The host's files, outside the private mount.
-        for name in "sudo", "sudo-i", "su", "su-l", "common-account", "common-session", "common-session-noninteractive", "common-password":
+        for name in (
+            "sudo",
+            "sudo-i",
+            "su",
+            "su-l",
+            "common-account",
+            "common-session",
+            "common-session-noninteractive",
+            "common-password",
+        ):
             shutil.copy(debians / name, services)
         (services / "common-auth").write_text("auth required pam_permit.so\n")
-        ways = {"sudo": ["sudo", "-n", "id", "-u"], "sudo-i": ["sudo", "-n", "-i", "id", "-u"], "su": ["su", "-c", "id -u"], "su-l": ["su", "-", "-c", "id -u"],
-                "polkit-1": ["true"]}
+        ways = {
+            "sudo": ["sudo", "-n", "id", "-u"],
+            "sudo-i": ["sudo", "-n", "-i", "id", "-u"],
+            "su": ["su", "-c", "id -u"],
+            "su-l": ["su", "-", "-c", "id -u"],
+            "polkit-1": ["true"],
+        }
 
         def lead_to_root():
             for name, command in ways.items():
-                done = subprocess.run(command, user="bin", group="nogroup", extra_groups=[], cwd="/", stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                                      timeout=harness.WAIT_TIMEOUT_S)
-                if done.stdout.endswith("0\n") or (name == "polkit-1" and self.pamtester(name, "bin", "authenticate", "acct_mgmt")[0] == 0):
+                done = subprocess.run(
+                    command,
+                    user="bin",
+                    group="nogroup",
+                    extra_groups=[],
+                    cwd="/",
+                    stdin=subprocess.DEVNULL,
+                    capture_output=True,
+                    text=True,
+                    timeout=harness.WAIT_TIMEOUT_S,
+                )
+                if done.stdout.endswith("0\n") or (
+                    name == "polkit-1" and self.pamtester(name, "bin", "authenticate", "acct_mgmt")[0] == 0
+                ):
                     yield name
 
         def named():
@@ -424,7 +558,13 @@ Defaults:sys pam_service=lapse-test-account
 
         self.assertLessEqual({"sudo", "sudo-i", "su", "su-l"}, set(lead_to_root()))
         self.assertLessEqual({"sudo", "sudo-i", "su", "su-l"}, named())
-        sshd, sudo, *others = documents.commands("\n".join(text for text in documents.blocks("docs/guides/tutorial-ssh.md", "bash", "## Protect ssh and sudo") if "/etc/pam.d/" in text))
+        sshd, sudo, *others = documents.commands(
+            "\n".join(
+                text
+                for text in documents.blocks("docs/guides/tutorial-ssh.md", "bash", "## Protect ssh and sudo")
+                if "/etc/pam.d/" in text
+            )
+        )
         ours = lambda command: command.replace("pam_lapse.so", f"{MODULE} socket={self.agent.socket}")  # noqa: E731
         for command in sshd, sudo:
             harness.run("bash", "-c", ours(command))
@@ -435,13 +575,19 @@ Defaults:sys pam_service=lapse-test-account
 
         self.grant("bin", "host/web1", "sudo")
         self.assertLessEqual({"sudo", "sudo-i"}, set(lead_to_root()))
-        self.assertEqual(harness.run("su", "-c", "id -u", "daemon", "-s", "/bin/sh").stdout, f"{pwd.getpwnam('daemon').pw_uid}\n", "su must still work for root")
+        self.assertEqual(
+            harness.run("su", "-c", "id -u", "daemon", "-s", "/bin/sh").stdout,
+            f"{pwd.getpwnam('daemon').pw_uid}\n",
+            "su must still work for root",
+        )
 
     def test_a_counted_grant_is_spent_once_for_account_and_session(self):
         self.grant("daemon", "host/counted", "sudo", max_uses=3)
         self.assertEqual(self.sudo("true", user="daemon")[0], 0)
         self.assertEqual(self.sudo("true", user="daemon")[0], 0)
-        self.sudo("true", user="daemon")  # The last use ends the grant, which may terminate this session before it finishes.
+        self.sudo(
+            "true", user="daemon"
+        )  # The last use ends the grant, which may terminate this session before it finishes.
         self.assertNotEqual(self.sudo("true", user="daemon")[0], 0)
 
     def test_without_the_agent_all_access_is_denied(self):
@@ -459,7 +605,10 @@ Defaults:sys pam_service=lapse-test-account
         self.grant(USER, "host/web1", "sudo")
         self.agent.process.send_signal(signal.SIGSTOP)
         tasks = pathlib.Path(f"/proc/{self.agent.process.pid}/task")
-        eventually("all threads of the agent are stopped", lambda: all((task / "stat").read_text().rpartition(")")[2].split()[0] == "T" for task in tasks.iterdir()))
+        eventually(
+            "all threads of the agent are stopped",
+            lambda: all((task / "stat").read_text().rpartition(")")[2].split()[0] == "T" for task in tasks.iterdir()),
+        )
         try:
             self.assertNotEqual(self.sudo("id", "-u")[0], 0)
         finally:
@@ -485,8 +634,15 @@ Defaults:sys pam_service=lapse-test-account
     def test_a_session_ends_fast_when_its_processes_obey_signals(self):
         grant = self.grant(USER, "host/web1", "sudo")
         ready, writer = os.pipe()
-        process = subprocess.Popen(["sudo", "-n", "sh", "-c", "echo; exec sleep 1000"], user=USER, group="nogroup", extra_groups=[], cwd="/",
-                                   stdin=subprocess.DEVNULL, stdout=writer)
+        process = subprocess.Popen(
+            ["sudo", "-n", "sh", "-c", "echo; exec sleep 1000"],
+            user=USER,
+            group="nogroup",
+            extra_groups=[],
+            cwd="/",
+            stdin=subprocess.DEVNULL,
+            stdout=writer,
+        )
         self.addCleanup(process.wait)
         os.close(writer)
         os.read(ready, 1)
@@ -501,20 +657,43 @@ Defaults:sys pam_service=lapse-test-account
         stays = self.sudo_session("stays")
         others = self.cluster.lapse("operator", "sessions", "--output", "id").stdout.split()
         ends = self.sudo_session("ends")
+
         def new():
             return set(self.cluster.lapse("operator", "sessions", "--output", "id").stdout.split()) - set(others)
-        self.cluster.lapse("operator", "sessions", "terminate", eventually("the session is reported", new).pop(), "--reason", "a restart at noon")
-        self.assertEqual(ends.alive(), [], "the session was reported as terminated, but its processes are still running")
+
+        self.cluster.lapse(
+            "operator",
+            "sessions",
+            "terminate",
+            eventually("the session is reported", new).pop(),
+            "--reason",
+            "a restart at noon",
+        )
+        self.assertEqual(
+            ends.alive(), [], "the session was reported as terminated, but its processes are still running"
+        )
         self.assertEqual(len(stays.alive()), 4)
         self.assertIn("a restart at noon", self.agent.log())
         self.assertEqual(self.sudo("id", "-u"), (0, "0\n"))
 
     def client(self, user, resource, then, prefix=()):
         """Starts a Python client that begins a session and then runs the code in `then`."""
-        begin = {"op": "session_begin", "subject": f"user:{user}", "resource": resource, "action": "login", "end_processes": True}
-        code = ("import json, os, socket, sys, time; s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET); s.connect(sys.argv[1]); "
-                f"s.send(sys.argv[2].encode()); answer = json.loads(s.recv(4096)); print(answer['permit'], flush=True); {then}")
-        process = subprocess.Popen([*prefix, sys.executable, "-c", code, str(self.agent.socket), json.dumps(begin)], stdout=subprocess.PIPE, text=True)
+        begin = {
+            "op": "session_begin",
+            "subject": f"user:{user}",
+            "resource": resource,
+            "action": "login",
+            "end_processes": True,
+        }
+        code = (
+            "import json, os, socket, sys, time; s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET); s.connect(sys.argv[1]); "
+            f"s.send(sys.argv[2].encode()); answer = json.loads(s.recv(4096)); print(answer['permit'], flush=True); {then}"
+        )
+        process = subprocess.Popen(
+            [*prefix, sys.executable, "-c", code, str(self.agent.socket), json.dumps(begin)],
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         self.addCleanup(process.stdout.close)
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
@@ -526,13 +705,19 @@ Defaults:sys pam_service=lapse-test-account
         grant = self.grant("dev1", "host/early", "login")
         process = self.client("dev1", "host/early", "time.sleep(1000)")
         self.assertEqual(self.revoke(grant).failed, 0)
-        self.assertFalse(is_alive(process.pid), "the revocation was enforced, but the session's client is still running")
+        self.assertFalse(
+            is_alive(process.pid), "the revocation was enforced, but the session's client is still running"
+        )
 
     def revoked_after_closing(self):
         """Revokes the grant of a closed session. Returns the number of failed points, and whether the client is still running."""
         grant = self.grant("dev1", "host/closed", "login")
-        process = self.client("dev1", "host/closed", "s.send(json.dumps({'op': 'session_end', 'session': answer['session']}).encode()); "
-                                                     "print(s.recv(4096), flush=True); time.sleep(1000)")
+        process = self.client(
+            "dev1",
+            "host/closed",
+            "s.send(json.dumps({'op': 'session_end', 'session': answer['session']}).encode()); "
+            "print(s.recv(4096), flush=True); time.sleep(1000)",
+        )
         self.assertIn("ended", process.stdout.readline())
         return self.revoke(grant).failed, is_alive(process.pid)
 
@@ -542,10 +727,16 @@ Defaults:sys pam_service=lapse-test-account
 
     def test_a_client_that_starts_a_child_during_termination_is_terminated_with_it(self):
         grant = self.grant("dev1", "host/late", "login")
-        process = self.client("dev1", "host/late", "time.sleep(0.3); p = os.spawnlp(os.P_NOWAIT, 'sleep', 'sleep', '1000'); print(p, flush=True); time.sleep(1000)")
+        process = self.client(
+            "dev1",
+            "host/late",
+            "time.sleep(0.3); p = os.spawnlp(os.P_NOWAIT, 'sleep', 'sleep', '1000'); print(p, flush=True); time.sleep(1000)",
+        )
         self.assertEqual(self.revoke(grant).failed, 0)
         child = process.stdout.readline().strip()
-        self.assertFalse(child and is_alive(child), "the revocation was enforced, but a process of the session is still running")
+        self.assertFalse(
+            child and is_alive(child), "the revocation was enforced, but a process of the session is still running"
+        )
         self.assertFalse(is_alive(process.pid))
 
     def test_a_session_that_starts_processes_all_the_time_is_ended(self):
@@ -576,7 +767,16 @@ Defaults:sys pam_service=lapse-test-account
 
     def test_where_proc_hides_processes_an_empty_scan_is_not_evidence(self):
         rights = "setpriv", "--bounding-set", "-sys_ptrace,-net_admin", "--inh-caps", "-sys_ptrace,-net_admin"
-        hidden = "unshare", "--mount", "--propagation", "private", "sh", "-c", 'mount -t proc -o hidepid=2,gid=12345 proc /proc; exec "$@"', "sh"
+        hidden = (
+            "unshare",
+            "--mount",
+            "--propagation",
+            "private",
+            "sh",
+            "-c",
+            'mount -t proc -o hidepid=2,gid=12345 proc /proc; exec "$@"',
+            "sh",
+        )
         with self.agent_of(*WITHOUT_CGROUPS, *hidden, *rights):
             grant = self.grant("dev1", "host/hidden", "login")
             start = "import subprocess; print(subprocess.Popen(['sleep', '1000'], user='games').pid, flush=True); time.sleep(1000)"
@@ -618,8 +818,14 @@ Defaults:sys pam_service=lapse-test-account
         marker.write_text("")
         marker.chmod(0o666)
         hopper = shlex.join([sys.executable, "-c", HOPPER, str(marker)])
-        process = subprocess.Popen(["sudo", "-n", "-u", "daemon", "sh", "-c", f"{hopper} & exec sleep 1000"], user=USER, group="nogroup", extra_groups=[], cwd="/",
-                                   stdin=subprocess.DEVNULL)
+        process = subprocess.Popen(
+            ["sudo", "-n", "-u", "daemon", "sh", "-c", f"{hopper} & exec sleep 1000"],
+            user=USER,
+            group="nogroup",
+            extra_groups=[],
+            cwd="/",
+            stdin=subprocess.DEVNULL,
+        )
         self.addCleanup(process.wait)
         eventually("the program is running", marker.read_text)
         try:
@@ -636,7 +842,14 @@ Defaults:sys pam_service=lapse-test-account
             self.grant("games", "host/runs-on", "sudo")
             self.addCleanup(self.kill_all, marker)
             spawner = f"trap '' HUP TERM; for i in $(seq 100); do sh -c 'sleep 1000; :' {marker} & done; wait"
-            process = subprocess.Popen(["sudo", "-n", "-u", "daemon", "sh", "-c", spawner], user=USER, group="nogroup", extra_groups=[], cwd="/", stdin=subprocess.DEVNULL)
+            process = subprocess.Popen(
+                ["sudo", "-n", "-u", "daemon", "sh", "-c", spawner],
+                user=USER,
+                group="nogroup",
+                extra_groups=[],
+                cwd="/",
+                stdin=subprocess.DEVNULL,
+            )
             self.addCleanup(process.wait)
             eventually("all processes are running", lambda: self.running(marker) == 100)
             self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=RECEIVED_WAIT)
@@ -651,11 +864,17 @@ Defaults:sys pam_service=lapse-test-account
 
     def test_when_a_closed_session_leaves_processes_they_are_reported(self):
         """A process that outlives its session may be a manually started service, so it is not terminated. The revocation must not report success."""
+
         def check(name):
             grant = self.grant(USER, "host/web1", "sudo")
             word = f"left-{name}"
             self.addCleanup(self.kill_all, word)
-            self.assertEqual(self.sudo("-u", "daemon", "sh", "-c", f"(setsid sh -c 'while sleep 0.2; do :; done' {word} >/dev/null 2>&1 &)")[0], 0)
+            self.assertEqual(
+                self.sudo(
+                    "-u", "daemon", "sh", "-c", f"(setsid sh -c 'while sleep 0.2; do :; done' {word} >/dev/null 2>&1 &)"
+                )[0],
+                0,
+            )
             self.assertEqual(self.running(word), 1)
             with self.assertRaises(grpc.RpcError):
                 self.revoke(grant)
@@ -668,7 +887,11 @@ Defaults:sys pam_service=lapse-test-account
 
     def test_when_the_users_systemd_has_started_processes_they_are_reported(self):
         """The client moves to a login cgroup, as pam_systemd would arrange. The user's services run in a sibling cgroup."""
-        tree = next(path for path in (pathlib.Path("/sys/fs/cgroup/unified"), pathlib.Path("/sys/fs/cgroup")) if (path / "cgroup.procs").exists())
+        tree = next(
+            path
+            for path in (pathlib.Path("/sys/fs/cgroup/unified"), pathlib.Path("/sys/fs/cgroup"))
+            if (path / "cgroup.procs").exists()
+        )
         uid = os.getpid()
         slice_ = tree / f"user-{uid}.slice"
         login, manager = slice_ / "session-1.scope", slice_ / f"user@{uid}.service"
@@ -683,15 +906,22 @@ print(service, end="", flush=True)
 time.sleep(1000)
 """
         grant = self.grant("dev1", "host/lingers", "login")
-        self.addCleanup(lambda: [eventually("the cgroup is empty", lambda path=path: path.rmdir() is None) for path in
-                                 (login, manager / "app.slice", manager / "init.scope", manager, slice_) if path.exists()])
+        self.addCleanup(
+            lambda: [
+                eventually("the cgroup is empty", lambda path=path: path.rmdir() is None)
+                for path in (login, manager / "app.slice", manager / "init.scope", manager, slice_)
+                if path.exists()
+            ]
+        )
         process = self.client("dev1", "host/lingers", f"exec({move!r})")
         service = int(process.stdout.readline())
         try:
             with self.assertRaises(grpc.RpcError):
                 self.revoke(grant)
             self.assertEqual((is_alive(process.pid), is_alive(service)), (False, True))
-            self.assertIn(f"process {service} (sleep), started by the user's systemd", self.receipts(grant)["host1", FAILED])
+            self.assertIn(
+                f"process {service} (sleep), started by the user's systemd", self.receipts(grant)["host1", FAILED]
+            )
         finally:
             os.kill(service, signal.SIGKILL)
         eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
@@ -699,7 +929,9 @@ time.sleep(1000)
     def test_when_a_closed_session_leaves_a_process_it_may_exit_by_itself(self):
         grant = self.grant(USER, "host/web1", "sudo")
         self.assertEqual(self.sudo("sh", "-c", "(setsid sleep 3 >/dev/null 2>&1 &)")[0], 0)
-        self.assertTrue(list(self.agent.state.glob("*.json")), "the session was forgotten while a process was still running")
+        self.assertTrue(
+            list(self.agent.state.glob("*.json")), "the session was forgotten while a process was still running"
+        )
         eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
         self.assertEqual(self.revoke(grant).failed, 0)
 
@@ -735,7 +967,22 @@ time.sleep(1000)
             eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
             self.assertEqual(self.revoked_after_closing(), (0, False))
             session = self.sudo_session("reaper")
-            inner = Session(self, "inner", "sudo", "-n", "-u", USER, "sudo", "-n", "sh", "-c", user=USER, group="nogroup", extra_groups=[], cwd="/")
+            inner = Session(
+                self,
+                "inner",
+                "sudo",
+                "-n",
+                "-u",
+                USER,
+                "sudo",
+                "-n",
+                "sh",
+                "-c",
+                user=USER,
+                group="nogroup",
+                extra_groups=[],
+                cwd="/",
+            )
             self.assertEqual((self.revoke(grant).failed, session.alive(), inner.alive()), (0, [], []))
             ssh = self.sshd()
             grant = self.grant("root", "host/ssh", "ssh")
@@ -745,10 +992,18 @@ time.sleep(1000)
             # A nested session under a separate grant.
             inner_grant = self.grant(USER, "host/web1", "sudo")
             marker = self.cluster.dir / "inner-ssh"
-            inner = subprocess.Popen([*ssh, f"setpriv --reuid {USER} --clear-groups sudo -n sh -c 'trap \"\" HUP TERM; echo $$ >{marker}; while :; do sleep 1; done'"], stdin=subprocess.DEVNULL)
+            inner = subprocess.Popen(
+                [
+                    *ssh,
+                    f"setpriv --reuid {USER} --clear-groups sudo -n sh -c 'trap \"\" HUP TERM; echo $$ >{marker}; while :; do sleep 1; done'",
+                ],
+                stdin=subprocess.DEVNULL,
+            )
             self.addCleanup(inner.wait)
             eventually("the program is running", lambda: marker.exists() and marker.read_text())
-            self.assertEqual((self.revoke(grant).failed, session.alive(), is_alive(int(marker.read_text()))), (0, [], False))
+            self.assertEqual(
+                (self.revoke(grant).failed, session.alive(), is_alive(int(marker.read_text()))), (0, [], False)
+            )
             eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
             self.assertEqual(self.revoke(inner_grant).failed, 0)
 
@@ -756,13 +1011,19 @@ time.sleep(1000)
         """sshd does not reap orphans, so any that it adopted would count towards ulimit -u. The test logs in as a user other than root, for whom
         sshd runs a separate process."""
         passwd = self.cluster.dir / "passwd"
-        passwd.write_text(pathlib.Path("/etc/passwd").read_text().replace("games:/usr/games:/usr/sbin/nologin", "games:/:/bin/sh"))
+        passwd.write_text(
+            pathlib.Path("/etc/passwd").read_text().replace("games:/usr/games:/usr/sbin/nologin", "games:/:/bin/sh")
+        )
         harness.run("mount", "--bind", passwd, "/etc/passwd")
         self.addCleanup(harness.run, "umount", "/etc/passwd")
         self.grant("games", "host/ssh", "ssh")
         *ssh, _ = self.sshd()
-        process = subprocess.Popen([*ssh, "games@127.0.0.1", "(true & true &); sleep 0.3; echo $PPID; exec cat"], stdin=subprocess.PIPE,
-                                   stdout=subprocess.PIPE, text=True)
+        process = subprocess.Popen(
+            [*ssh, "games@127.0.0.1", "(true & true &); sleep 0.3; echo $PPID; exec cat"],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         for cleanup in process.stdout.close, process.wait, process.stdin.close:
             self.addCleanup(cleanup)
         users = int(process.stdout.readline())
@@ -811,17 +1072,27 @@ time.sleep(1000)
             reason = self.receipts(grant)["host1", FAILED]
             # On a busy machine, the guard's timeout may expire before the agent has reported the reason.
             return None if "was not terminated in time" in reason else reason
+
         with self.agent_of(*WITHOUT_CGROUPS, "setpriv", "--bounding-set", "-kill", "--inh-caps", "-kill"):
-            self.assertIn("could not be terminated: Operation not permitted", eventually("the reason is reported", failure_reason))
-        eventually("an agent with CAP_KILL terminates the processes", lambda: not any(session.alive() for session in sessions))
+            self.assertIn(
+                "could not be terminated: Operation not permitted", eventually("the reason is reported", failure_reason)
+            )
+        eventually(
+            "an agent with CAP_KILL terminates the processes", lambda: not any(session.alive() for session in sessions)
+        )
 
     def test_a_second_grant_keeps_the_session_open(self):
         first = self.grant(USER, "host/web1", "sudo", duration_ms=5000)
         session = self.sudo_session("continued")
         second = self.grant(USER, "host/web1", "sudo")
-        eventually("the session has moved to the second grant", lambda: "session continues under another grant" in self.agent.log())
+        eventually(
+            "the session has moved to the second grant",
+            lambda: "session continues under another grant" in self.agent.log(),
+        )
         for grant, words in ((first, f"continues under grant {second.id}"), (second, f"moved from grant {first.id}")):
-            evidence = lambda: harness.run(LAPSE, "evidence", grant.id, env=self.cluster.environment("auditor"), check=False).stdout
+            evidence = lambda: harness.run(
+                LAPSE, "evidence", grant.id, env=self.cluster.environment("auditor"), check=False
+            ).stdout
             eventually(f"the evidence says: {words}", lambda: words in evidence())
         self.assertEqual(len(session.alive()), 4)
         self.assertEqual((self.revoke(second).failed, session.alive()), (0, []))
@@ -846,7 +1117,7 @@ time.sleep(1000)
         self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=RECEIVED_WAIT)
         self.agent.start()
         self.wait_resolved(other)
-        exposure, = self.exposures(grant)
+        (exposure,) = self.exposures(grant)
         self.assertIn("terminate_sessions=no", exposure.reason)
         self.assertEqual(len(session.alive()), 4)
         session.clean()
@@ -872,7 +1143,8 @@ time.sleep(1000)
         for name in ("host", "user"):
             harness.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", home / name)
         config = home / "sshd_config"
-        config.write_text(f"""
+        config.write_text(
+            f"""
 Port {port}
 ListenAddress 127.0.0.1
 HostKey {home}/host
@@ -885,18 +1157,38 @@ PasswordAuthentication no
 KbdInteractiveAuthentication no
 PrintMotd no
 UseDNS no
-""")
+"""
+        )
         log = open(home / "log", "ab")
         self.addCleanup(log.close)
-        process = subprocess.Popen(["/usr/sbin/sshd", "-D", "-e", "-f", str(config)], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        process = subprocess.Popen(
+            ["/usr/sbin/sshd", "-D", "-e", "-f", str(config)], stdin=subprocess.DEVNULL, stdout=log, stderr=log
+        )
         self.addCleanup(process.wait)
         self.addCleanup(process.terminate)
-        ssh = ["ssh", "-F", "none", "-p", str(port), "-i", str(home / "user"), "-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=no", "-o",
-               f"UserKnownHostsFile={home}/known", "-o", "IdentitiesOnly=yes", "root@127.0.0.1"]
+        ssh = [
+            "ssh",
+            "-F",
+            "none",
+            "-p",
+            str(port),
+            "-i",
+            str(home / "user"),
+            "-o",
+            "BatchMode=yes",
+            "-o",
+            "StrictHostKeyChecking=no",
+            "-o",
+            f"UserKnownHostsFile={home}/known",
+            "-o",
+            "IdentitiesOnly=yes",
+            "root@127.0.0.1",
+        ]
 
         def listens():
             with socket.socket() as s:
                 return s.connect_ex(("127.0.0.1", port)) == 0
+
         eventually("sshd listens", listens)
         return ssh
 
@@ -910,7 +1202,9 @@ UseDNS no
         session = Session(self, "ssh", *ssh)
         began = time.monotonic()
         barrier = self.revoke(grant)
-        self.assertEqual(session.alive(), [], "the revocation was enforced, but processes of the session are still running")
+        self.assertEqual(
+            session.alive(), [], "the revocation was enforced, but processes of the session are still running"
+        )
         self.assertEqual(barrier.failed, 0)
         print(f"revoked; an ssh session was gone after {time.monotonic() - began:.2f} s", flush=True)
         session.process.wait(harness.WAIT_TIMEOUT_S)
@@ -919,7 +1213,9 @@ UseDNS no
     def test_while_ssh_is_terminated_the_user_sees_the_reason(self):
         *ssh, host = self.sshd()
         grant = self.grant("root", "host/ssh", "ssh")
-        process = subprocess.Popen([*ssh, "-tt", host, "echo inside; sleep 1000"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
+        process = subprocess.Popen(
+            [*ssh, "-tt", host, "echo inside; sleep 1000"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True
+        )
         self.addCleanup(process.kill)
         self.assertIn("inside", process.stdout.readline())
         self.assertEqual(self.revoke(grant).failed, 0)
@@ -930,7 +1226,9 @@ UseDNS no
 
     def probed(self, identity, target, **how):
         """Probes the target once as `identity`, which is also the Unix user name. Returns the exit code and the output."""
-        prober = Prober(self.cluster, {"target": {**target, "access-ms": 60000, "timeout-ms": 30000}}, identity=identity)
+        prober = Prober(
+            self.cluster, {"target": {**target, "access-ms": 60000, "timeout-ms": 30000}}, identity=identity
+        )
         self.addCleanup(self.cluster.lapse, "operator", "policy", "remove", "probe", "--last", code=None)
         self.cluster.pki.dir.chmod(0o755)
         shutil.chown(self.cluster.pki.dir / f"{identity}.key", how.get("user"), how.get("group", "root"))
@@ -943,7 +1241,10 @@ UseDNS no
         ssh = {"kind": "ssh", "resource": "host/ssh", "action": "ssh", "server": " ".join(self.sshd()[1:])}
         code, output = self.probed("root", ssh)
         self.assertEqual(code, RIGHT, output)
-        service.write_text("".join(line for line in lines.splitlines(True) if str(MODULE) not in line) + "account required pam_permit.so\nsession required pam_permit.so\n")
+        service.write_text(
+            "".join(line for line in lines.splitlines(True) if str(MODULE) not in line)
+            + "account required pam_permit.so\nsession required pam_permit.so\n"
+        )
         code, output = self.probed("root", ssh)
         self.assertEqual((code, "FAULT: the target is accessible without a grant" in output), (FAULT, True), output)
 
@@ -969,7 +1270,9 @@ UseDNS no
         # The agent rejects other users even if the file mode allows them to connect.
         self.agent.socket.chmod(0o666)
         code = "import socket,sys; s=socket.socket(socket.AF_UNIX,socket.SOCK_SEQPACKET); s.connect(sys.argv[1]); print(s.recv(4096).decode())"
-        done = subprocess.run([sys.executable, "-c", code, str(self.agent.socket)], user=USER, cwd="/", stdout=subprocess.PIPE, text=True)
+        done = subprocess.run(
+            [sys.executable, "-c", code, str(self.agent.socket)], user=USER, cwd="/", stdout=subprocess.PIPE, text=True
+        )
         self.agent.socket.chmod(0o600)
         self.assertEqual(json.loads(done.stdout)["error"], "PERMISSION_DENIED")
 
@@ -998,7 +1301,13 @@ UseDNS no
 
     def test_one_process_has_one_session(self):
         self.grant("dev1", "host/one", "login")
-        begin = {"op": "session_begin", "subject": "user:dev1", "resource": "host/one", "action": "login", "end_processes": False}
+        begin = {
+            "op": "session_begin",
+            "subject": "user:dev1",
+            "resource": "host/one",
+            "action": "login",
+            "end_processes": False,
+        }
         first = self.agent.send(begin)
         self.assertTrue(first["permit"], first)
         second = self.agent.send({**begin, "end_processes": True})
@@ -1032,6 +1341,7 @@ UseDNS no
                     return self.agent.send(check).get("reason") == "NO_GRANT"
                 except OSError:
                     return False
+
             eventually("the agent answers", served)
         finally:
             for s in idle:
@@ -1051,9 +1361,14 @@ def enter_private_mounts():
         print("this machine allows no mount namespaces (CAP_SYS_ADMIN is missing)")
         sys.exit(77)
     os.environ["LAPSE_PRIVATE_MOUNTS"] = "yes"
-    script = ("mount -t tmpfs -o mode=755 lapse-test /etc/pam.d && install -m 440 /dev/null /etc/pam.d/sudoers && touch -a /etc/sudoers && "
-              "mount --bind /etc/pam.d/sudoers /etc/sudoers && mkdir -p /run/sshd && exec \"$@\"")
-    os.execvp("unshare", ["unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", sys.executable, *sys.argv])
+    script = (
+        "mount -t tmpfs -o mode=755 lapse-test /etc/pam.d && install -m 440 /dev/null /etc/pam.d/sudoers && touch -a /etc/sudoers && "
+        'mount --bind /etc/pam.d/sudoers /etc/sudoers && mkdir -p /run/sshd && exec "$@"'
+    )
+    os.execvp(
+        "unshare",
+        ["unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", sys.executable, *sys.argv],
+    )
 
 
 if __name__ == "__main__":

@@ -37,13 +37,30 @@ class Plan(unittest.TestCase):
         self.plan(*HOSTS, *MORE)
         for name, text in self.files().items():
             self.assertNotRegex(text, "@[A-Z_]+@", name)
-        self.assertRegex(run(LAPSED, "--config", self.dir / "node2/lapsed.conf", "--print-config").stdout, r"(?m)^id = 2$")
+        self.assertRegex(
+            run(LAPSED, "--config", self.dir / "node2/lapsed.conf", "--print-config").stdout, r"(?m)^id = 2$"
+        )
         run("promtool", "check", "config", self.dir / "prometheus.yml")
-        run("shellcheck", "-x", "-P", "SCRIPTDIR", self.dir / "run.sh", *(self.dir / part / "install.sh" for part in ("node1", "backup", "orders-db")))
+        run(
+            "shellcheck",
+            "-x",
+            "-P",
+            "SCRIPTDIR",
+            self.dir / "run.sh",
+            *(self.dir / part / "install.sh" for part in ("node1", "backup", "orders-db")),
+        )
 
     def test_arguments_cannot_inject_shell_commands_into_the_scripts(self):
-        for args in (["a.org;id"], ["$(id).org"], ["a.org\nid"], ["--domain", "a`id`", "a"], ["--name", "a b", "a.org"],
-                     ["a.org", "--backup=-oProxyCommand=id"], ["a.org", "--database", "db.org/x'--"], ["a.org", "--metrics-from", "1&id"]):
+        for args in (
+            ["a.org;id"],
+            ["$(id).org"],
+            ["a.org\nid"],
+            ["--domain", "a`id`", "a"],
+            ["--name", "a b", "a.org"],
+            ["a.org", "--backup=-oProxyCommand=id"],
+            ["a.org", "--database", "db.org/x'--"],
+            ["a.org", "--metrics-from", "1&id"],
+        ):
             self.plan(*args, refused="is invalid")
         (self.work / "it's").mkdir()
         (self.work / "it's/lapse_1.deb").touch()
@@ -88,27 +105,56 @@ class Plan(unittest.TestCase):
             once = self.files()
             self.plan(*args)
             self.assertEqual(self.files(), once, args)
-        self.assertIn("\nnodes=1=lapse1.example.org,2=lapse2.example.org,4=lapse3.example.org,5=lapse5.example.org\n", once["plan.conf"])
+        self.assertIn(
+            "\nnodes=1=lapse1.example.org,2=lapse2.example.org,4=lapse3.example.org,5=lapse5.example.org\n",
+            once["plan.conf"],
+        )
         self.assertNotIn("node3/install.sh", once)
-        self.assertRegex(once["node4/lapsed.conf"], r"(?s)\nid = 4\njoin = 1=[^,]*,2=[^,]*,5=lapse5.example.org:7401\n.*level = warn")
+        self.assertRegex(
+            once["node4/lapsed.conf"], r"(?s)\nid = 4\njoin = 1=[^,]*,2=[^,]*,5=lapse5.example.org:7401\n.*level = warn"
+        )
         self.assertRegex(once["orders-db/proxy.conf"], r"(?s)lapse5.example.org:7400\n.*id = orders-db.*level = warn")
-        self.assertIn("members=1=lapse1.example.org:7401,2=lapse2.example.org:7401,3=lapse3.example.org:7401\n", once["node1/install.sh"])
+        self.assertIn(
+            "members=1=lapse1.example.org:7401,2=lapse2.example.org:7401,3=lapse3.example.org:7401\n",
+            once["node1/install.sh"],
+        )
 
     def test_the_signer_takes_only_the_key_of_a_request_and_needs_the_passphrase(self):
         self.plan(HOSTS[0])
         pki, passphrase = self.dir / "pki", self.work / "passphrase"
-        env = os.environ | {"PATH": f"{pathlib.Path(LAPSE).parent}:{os.environ['PATH']}", "LAPSE_PASSPHRASE_FILE": str(passphrase)}
+        env = os.environ | {
+            "PATH": f"{pathlib.Path(LAPSE).parent}:{os.environ['PATH']}",
+            "LAPSE_PASSPHRASE_FILE": str(passphrase),
+        }
 
         def steps(words, *names):
             passphrase.write_text(words + "\n")
-            return subprocess.run([self.dir / "run.sh", *names], env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+            return subprocess.run(
+                [self.dir / "run.sh", *names], env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True
+            )
 
         self.assertIn("too short", steps("short", "keys").stderr)
         self.assertEqual(steps("a long passphrase", "keys").returncode, 0)
         for key in pki / "ca.key", pki / "login-ca.key", self.dir / "recovery/recovery.key":
             self.assertIn("BEGIN ENCRYPTED PRIVATE KEY", key.read_text())
-        run("openssl", "req", "-new", "-newkey", "ed25519", "-nodes", "-keyout", self.work / "key", "-subj", "/CN=greedy", "-out", pki / "node1.csr",
-            "-addext", "subjectAltName=URI:spiffe://example.org/user/operator", "-addext", "basicConstraints=CA:TRUE")
+        run(
+            "openssl",
+            "req",
+            "-new",
+            "-newkey",
+            "ed25519",
+            "-nodes",
+            "-keyout",
+            self.work / "key",
+            "-subj",
+            "/CN=greedy",
+            "-out",
+            pki / "node1.csr",
+            "-addext",
+            "subjectAltName=URI:spiffe://example.org/user/operator",
+            "-addext",
+            "basicConstraints=CA:TRUE",
+        )
         self.assertIn("passphrase is wrong", steps("another passphrase", "sign").stderr)
         (pki / "login-ca.key").unlink()  # Simulates an offline key.
         waits = steps("a long passphrase", "sign")
@@ -119,7 +165,9 @@ class Plan(unittest.TestCase):
         self.assertNotRegex(issued, "greedy|user/operator")
         self.assertIn(run("openssl", "pkey", "-in", self.work / "key", "-pubout").stdout, issued)
         self.assertFalse((pki / "node1.key").exists())
-        refused = run(LAPSE, "pki", "issue", "user/dev1", "--dir", pki, "--request", pki / "ca.pem", env=env, check=False)
+        refused = run(
+            LAPSE, "pki", "issue", "user/dev1", "--dir", pki, "--request", pki / "ca.pem", env=env, check=False
+        )
         self.assertIn("not a PKCS #10 certificate request", refused.stderr)
 
 
@@ -142,7 +190,7 @@ class Replacement(unittest.TestCase):
         for node in 1, 2, 22:
             self.issue(node)
         run(LAPSE, "cluster", "plan", "--out", self.dir, "--replace", HOSTS[1], "lapse4.example.org")
-        (self.work / "ssh").write_text(f'mkdir -p {self.work}/machines/$1 && tar -xC {self.work}/machines/$1\n')
+        (self.work / "ssh").write_text(f"mkdir -p {self.work}/machines/$1 && tar -xC {self.work}/machines/$1\n")
 
     def issue(self, node):
         run(LAPSE, "pki", "issue", f"lapse/node/{node}", "--dir", self.pki, "--name", f"node{node}")
@@ -150,7 +198,13 @@ class Replacement(unittest.TestCase):
 
     def revoke(self, code):
         env = os.environ | {"PATH": f"{pathlib.Path(LAPSE).parent}:{os.environ['PATH']}", "SSH": f"sh {self.work}/ssh"}
-        done = run("bash", "-c", f"LAPSE_PASSPHRASE_FILE=<(echo a long passphrase) {self.dir}/run.sh revoke", env=env, check=False)
+        done = run(
+            "bash",
+            "-c",
+            f"LAPSE_PASSPHRASE_FILE=<(echo a long passphrase) {self.dir}/run.sh revoke",
+            env=env,
+            check=False,
+        )
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done
 
@@ -159,8 +213,12 @@ class Replacement(unittest.TestCase):
         received = {file.parent.name: file.read_text() for file in self.work.glob("machines/*/ca.pem")}
         hosts = HOSTS[0], HOSTS[2], "lapse4.example.org", "db1.example.org", "backup.example.org"
         self.assertEqual(received, dict.fromkeys(hosts, (self.pki / "ca.pem").read_text()))
-        return {str(file.relative_to(self.pki)) for file in self.pki.rglob("*.pem*")
-                if "certificate revoked" in run("openssl", "verify", "-crl_check", "-CAfile", self.pki / "ca.pem", file, check=False).stderr}
+        return {
+            str(file.relative_to(self.pki))
+            for file in self.pki.rglob("*.pem*")
+            if "certificate revoked"
+            in run("openssl", "verify", "-crl_check", "-CAfile", self.pki / "ca.pem", file, check=False).stderr
+        }
 
     CERTIFICATES = {"node2.pem", "before/node2.pem.~1~"}
     SIGNERS = {"login-signer-2.pem", "before/login-signer-2.pem.~1~"}
@@ -206,8 +264,13 @@ class Machine(unittest.TestCase):
         (self.work / "bin" / name).chmod(0o755)
 
     def steps(self, names):
-        return subprocess.run(["bash", "-c", f"LAPSE_PASSPHRASE_FILE=<(echo a long passphrase) {self.dir}/run.sh {names}"],
-                              env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        return subprocess.run(
+            ["bash", "-c", f"LAPSE_PASSPHRASE_FILE=<(echo a long passphrase) {self.dir}/run.sh {names}"],
+            env=self.env,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+        )
 
     def test_a_missing_key_is_not_regenerated(self):
         (self.dir / "pki/operator.pem").write_text("a certificate")
@@ -227,7 +290,9 @@ class Machine(unittest.TestCase):
         for name in "pki/node1.pem", "pki/login-signer-1.pem", "node1/node.pem", "node1/login-signer.pem":
             (self.dir / name).write_text("a certificate")
         self.assertEqual(self.steps("prepare").returncode, 0)
-        self.assertEqual(list(self.etc.rglob("*.key")), [])  # No key may be generated yet, or a copy of the disk would reveal the next renewal's key.
+        self.assertEqual(
+            list(self.etc.rglob("*.key")), []
+        )  # No key may be generated yet, or a copy of the disk would reveal the next renewal's key.
         (self.dir / "pki/node1.pem").unlink()
         self.assertEqual(self.steps("prepare").returncode, 0)
         self.assertEqual([key.name for key in self.etc.rglob("*.key")], ["node.key"])
@@ -240,7 +305,10 @@ class Machine(unittest.TestCase):
         self.assertIn("srv has data of another node", self.steps("prepare").stderr)
 
     def test_a_hostile_machine_cannot_control_the_terminal_or_fill_the_disk(self):
-        self.stub("ssh", r"cat >/dev/null; printf '\033]52;c;aWQ=\a\r' | tee /dev/stderr; case $* in *.csr) yes | head -c 3000000; esac")
+        self.stub(
+            "ssh",
+            r"cat >/dev/null; printf '\033]52;c;aWQ=\a\r' | tee /dev/stderr; case $* in *.csr) yes | head -c 3000000; esac",
+        )
         done = self.steps("prepare")
         self.assertNotRegex(done.stdout + done.stderr, "[\033\a]")
         self.assertLess(sum(file.stat().st_size for file in (self.dir / "pki").iterdir()), 200_000)
@@ -267,11 +335,26 @@ class Machine(unittest.TestCase):
         calls = re.findall(r"""sql -c (["'])(SELECT .*?)\1""", (self.dir / "orders-db/install.sh").read_text())
         self.assertEqual(len(calls), 2)
         with postgres.Postgres() as server:
+
             def sql(text):
-                return run(server.programs / "psql", "-Xh", server.dir, "-p", server.port, "-U", postgres.SUPERUSER, "postgres", "-c", text).stdout
+                return run(
+                    server.programs / "psql",
+                    "-Xh",
+                    server.dir,
+                    "-p",
+                    server.port,
+                    "-U",
+                    postgres.SUPERUSER,
+                    "postgres",
+                    "-c",
+                    text,
+                ).stdout
+
             sql("ALTER DATABASE postgres SET search_path = public, pg_catalog")
             for function in "pg_sleep(numeric)", "pg_reload_conf()", "to_regrole(text)":
-                sql(f"CREATE FUNCTION public.{function} RETURNS int LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END'")
+                sql(
+                    f"CREATE FUNCTION public.{function} RETURNS int LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END'"
+                )
             for _, text in calls:
                 sql(text)
 

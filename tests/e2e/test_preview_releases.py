@@ -8,7 +8,19 @@ import pathlib
 import tarfile
 import unittest
 
-from harness import LAPSE, LAPSED, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports, grpc, messages, refused, run
+from harness import (
+    LAPSE,
+    LAPSED,
+    LONG_LEASES,
+    WAIT_TIMEOUT_S,
+    Cluster,
+    eventually,
+    free_ports,
+    grpc,
+    messages,
+    refused,
+    run,
+)
 from proxies import Process, fetch
 
 ARCHIVE = pathlib.Path(__file__).with_name("release-0.4.tar.xz")
@@ -33,7 +45,10 @@ listen = 127.0.0.1:{port}
 
 def read_tree(directory):
     """Returns the modification time of everything in the directory, and the content of each file."""
-    return {path: (path.stat().st_mtime_ns, path.is_file() and path.read_bytes()) for path in [directory, *directory.rglob("*")]}
+    return {
+        path: (path.stat().st_mtime_ns, path.is_file() and path.read_bytes())
+        for path in [directory, *directory.rglob("*")]
+    }
 
 
 class PreviewReleases(unittest.TestCase):
@@ -71,11 +86,17 @@ class PreviewReleases(unittest.TestCase):
     def test_a_backup_is_rejected(self):
         backup, target = self.old / "lapse.backup", self.cluster.dir / "restored"
         self.assert_rejected("inspect", backup)
-        self.assert_rejected("restore", "--from", backup, "--node-id", 1, "--address", "127.0.0.1:7401", "--data-dir", target)
+        self.assert_rejected(
+            "restore", "--from", backup, "--node-id", 1, "--address", "127.0.0.1:7401", "--data-dir", target
+        )
         self.assertEqual(list(target.glob("*")), [])
 
     def test_a_registration_is_rejected(self):
-        registration = messages("enforcement").Registration(id="web1", instance=bytes(range(16)), scope=["*"], level=4).SerializeToString()
+        registration = (
+            messages("enforcement")
+            .Registration(id="web1", instance=bytes(range(16)), scope=["*"], level=4)
+            .SerializeToString()
+        )
         as_field_1 = bytes([1 << 3 | 2, len(registration)]) + registration
         subscribe = self.cluster.channel("proxy1", self.node).stream_stream("/lapse.v1.Enforcement/Subscribe")
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, CAUSE, "upgrade it"):
@@ -85,7 +106,16 @@ class PreviewReleases(unittest.TestCase):
     def test_a_state_directory_is_rejected_until_the_operator_accepts_a_new_history(self):
         certificate, key, ca_file = self.cluster.pki.files("proxy1")
         (port,), state, config = free_ports(1), self.old / "state", self.cluster.dir / "agent.conf"
-        config.write_text(AGENT_CONFIG.format(endpoint=self.node.endpoint, certificate=certificate, key=key, authorities=ca_file, state=state, port=port))
+        config.write_text(
+            AGENT_CONFIG.format(
+                endpoint=self.node.endpoint,
+                certificate=certificate,
+                key=key,
+                authorities=ca_file,
+                state=state,
+                port=port,
+            )
+        )
         done = run(LAPSE, "agent", "--config", config, check=False, timeout=WAIT_TIMEOUT_S)
         self.assertNotEqual(done.returncode, 0)
         self.assertRegex(done.stderr, f"history.json was written by {CAUSE}.*--accept-new-history")
@@ -94,7 +124,10 @@ class PreviewReleases(unittest.TestCase):
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config, "--accept-new-history").start()
         self.addCleanup(agent.stop)
         eventually("the agent is ready", lambda: fetch(port, "/readyz")[0] == 200)
-        self.assertEqual([path.read_bytes() for path in state.glob("history.json.before-*")], [self.before[state / "history.json"][1]])
+        self.assertEqual(
+            [path.read_bytes() for path in state.glob("history.json.before-*")],
+            [self.before[state / "history.json"][1]],
+        )
 
 
 if __name__ == "__main__":

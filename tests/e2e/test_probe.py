@@ -46,6 +46,7 @@ class WebPoint(Point):
 
             def log_message(self, *_):
                 pass
+
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
         return point
@@ -87,7 +88,12 @@ class ProbeTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster())
-        cls.web = Web(cls.cluster.dir, ",".join(node.endpoint for node in cls.cluster.nodes), cls.cluster.pki.files("proxy1"), cls.addClassCleanup)
+        cls.web = Web(
+            cls.cluster.dir,
+            ",".join(node.endpoint for node in cls.cluster.nodes),
+            cls.cluster.pki.files("proxy1"),
+            cls.addClassCleanup,
+        )
 
     def finds(self, code, *words, **targets):
         found, output = Prober(self.cluster, targets).once()
@@ -100,16 +106,29 @@ class ProbeTest(unittest.TestCase):
 
     def test_a_refusal_by_the_application_is_not_counted_as_a_denial_by_lapse(self):
         with BusyPoint(self.cluster, "busy", ["busy/*"]) as point:
-            target = {"kind": "http", "resource": "busy/probe", "action": "read", "url": f"http://127.0.0.1:{point.server.server_port}/"}
+            target = {
+                "kind": "http",
+                "resource": "busy/probe",
+                "action": "read",
+                "url": f"http://127.0.0.1:{point.server.server_port}/",
+            }
             self.finds(NOT_KNOWN, "access failed, but the error is not a denial by Lapse: HTTP 403", busy=target)
 
     def test_a_round_that_is_interrupted_reports_no_result_for_its_target(self):
         prober = Prober(self.cluster, {"stopped": self.web.target(**{"access-ms": 60000})}, "stopped").start()
         self.addCleanup(prober.stop)
-        eventually("the second round waits for the deadline", lambda: prober.metric("lapse_probe_rounds_total", "stopped"))
+        eventually(
+            "the second round waits for the deadline", lambda: prober.metric("lapse_probe_rounds_total", "stopped")
+        )
         self.assertEqual(prober.stop(), 0)
-        records = self.cluster.said("auditor", "audit", "query", "--output", "json", "--type", "PROBE_RESULT").splitlines()
-        result, = [target for target in (json.loads(record)["record"]["readable"]["probe"] for record in records) if target["target"] == "stopped"]
+        records = self.cluster.said(
+            "auditor", "audit", "query", "--output", "json", "--type", "PROBE_RESULT"
+        ).splitlines()
+        (result,) = [
+            target
+            for target in (json.loads(record)["record"]["readable"]["probe"] for record in records)
+            if target["target"] == "stopped"
+        ]
         self.assertGreater(result["rounds"], 0)
         self.assertNotIn("unknown", result)
 
@@ -124,10 +143,15 @@ class ProbeTest(unittest.TestCase):
         def install(name):
             for path, other in zip(own, self.cluster.pki.files(name)):
                 path.write_bytes(other.read_bytes())
+
         run(LAPSE, "pki", "issue", "user/probe", "--dir", self.cluster.pki.dir, "--name", "expiring", "--days", "1")
         install("expiring")
-        eventually("a node sees the new certificate", lambda: any(
-            0 < node.metric("lapse_client_certificates_remaining_seconds") <= 86400 for node in self.cluster.nodes))
+        eventually(
+            "a node sees the new certificate",
+            lambda: any(
+                0 < node.metric("lapse_client_certificates_remaining_seconds") <= 86400 for node in self.cluster.nodes
+            ),
+        )
         install("dev1")
         eventually("the prober asks for a restart", lambda: "principal has changed from" in prober.log())
 
@@ -140,8 +164,13 @@ class ProbeTest(unittest.TestCase):
         eventually("a round is complete", prober.complete)
         for node in self.cluster.nodes:
             run(LAPSE, "pki", "revoke", "--dir", own.dir, own.files(f"node{node.id}")[0])
-        eventually("the prober rejects the nodes", lambda: any(
-            "probe inconclusive" in line and "certificate" in line and "revoked" in line for line in prober.log().splitlines()))
+        eventually(
+            "the prober rejects the nodes",
+            lambda: any(
+                "probe inconclusive" in line and "certificate" in line and "revoked" in line
+                for line in prober.log().splitlines()
+            ),
+        )
 
     def test_each_target_of_one_resource_gets_its_turn(self):
         targets = {name: self.web.target() for name in ("front", "back", "side")}
@@ -150,6 +179,7 @@ class ProbeTest(unittest.TestCase):
 
         def count():
             return [prober.metric("lapse_probe_rounds_total", target) for target in targets]
+
         eventually("the targets have been probed several times", lambda: sum(count()) >= 6)
         self.assertGreater(min(count()), 0)
 
@@ -164,18 +194,36 @@ class ProbeTest(unittest.TestCase):
         self.assertEqual(len([record for record in records if record.endswith("twice")]), 2, records)
 
     def test_a_cache_in_front_of_nginx_is_found(self):
-        self.finds(FAULT, "cached: FAULT: the target allowed access after revocation or expiry", cached=self.web.target(self.web.cache_port))
+        self.finds(
+            FAULT,
+            "cached: FAULT: the target allowed access after revocation or expiry",
+            cached=self.web.target(self.web.cache_port),
+        )
 
     def test_a_new_fault_is_counted_and_in_the_audit_log_at_once(self):
-        prober = Prober(self.cluster, {"daily": self.web.target(url=f"http://127.0.0.1:{self.web.cache_port}/reports/daily", resource="web/reports/daily")}, "daily").start()
+        prober = Prober(
+            self.cluster,
+            {
+                "daily": self.web.target(
+                    url=f"http://127.0.0.1:{self.web.cache_port}/reports/daily", resource="web/reports/daily"
+                )
+            },
+            "daily",
+        ).start()
         self.addCleanup(prober.stop)
 
         def recorded():
             records = self.cluster.said("auditor", "audit", "query", "--output", "json").splitlines()
-            return any("daily" in record and "allowed access after revocation or expiry" in record for record in records)
+            return any(
+                "daily" in record and "allowed access after revocation or expiry" in record for record in records
+            )
+
         eventually("the audit log contains the fault", recorded)
         self.assertGreater(prober.metric("lapse_probe_violations_total", "daily"), 0)
-        self.assertIn("probe failed: the target does not enforce access correctly", [line["message"] for line in prober.lines("error")])
+        self.assertIn(
+            "probe failed: the target does not enforce access correctly",
+            [line["message"] for line in prober.lines("error")],
+        )
 
     def test_a_way_to_bypass_nginx_is_found(self):
         way = {"bypass.application": f"http://127.0.0.1:{self.web.application.server_port}/reports/probe"}
@@ -183,17 +231,32 @@ class ProbeTest(unittest.TestCase):
 
     def test_a_point_that_confirms_but_keeps_allowing_access_is_found(self):
         with LyingPoint(self.cluster, "liar", ["api/*"]) as point:
-            target = {"kind": "http", "resource": "api/probe", "action": "read", "url": f"http://127.0.0.1:{point.server.server_port}/"}
+            target = {
+                "kind": "http",
+                "resource": "api/probe",
+                "action": "read",
+                "url": f"http://127.0.0.1:{point.server.server_port}/",
+            }
             self.finds(FAULT, "api: FAULT: the target allowed access after revocation or expiry", api=target)
 
     def test_with_a_timeout_after_revocation_the_result_is_inconclusive(self):
         with SlowPoint(self.cluster, "slow", ["slow/*"]) as point:
-            target = {"kind": "http", "resource": "slow/probe", "action": "read", "url": f"http://127.0.0.1:{point.server.server_port}/", "timeout-ms": 500}
-            self.finds(NOT_KNOWN, "access failed, but the error is not a denial by Lapse: Timeout was reached", slow=target)
+            target = {
+                "kind": "http",
+                "resource": "slow/probe",
+                "action": "read",
+                "url": f"http://127.0.0.1:{point.server.server_port}/",
+                "timeout-ms": 500,
+            }
+            self.finds(
+                NOT_KNOWN, "access failed, but the error is not a denial by Lapse: Timeout was reached", slow=target
+            )
 
     def test_another_grant_of_the_prober_is_no_alarm(self):
         """A pipeline runs `--once` with the same certificate as the permanent prober."""
-        daily, pipeline = (Prober(self.cluster, {"reports": self.web.target()}, name) for name in ("all-day", "pipeline"))
+        daily, pipeline = (
+            Prober(self.cluster, {"reports": self.web.target()}, name) for name in ("all-day", "pipeline")
+        )
         daily.start()
         self.addCleanup(daily.stop)
         for _ in range(rounds(3, 8)):
@@ -202,13 +265,19 @@ class ProbeTest(unittest.TestCase):
         self.assertEqual(daily.lines("error"), [])
 
     def test_when_the_target_is_unavailable_the_result_is_inconclusive(self):
-        self.finds(NOT_KNOWN, "is not accessible with a grant: HTTP 404", gone=self.web.target(url=f"http://127.0.0.1:{self.web.agent_port}/nothing"))
+        self.finds(
+            NOT_KNOWN,
+            "is not accessible with a grant: HTTP 404",
+            gone=self.web.target(url=f"http://127.0.0.1:{self.web.agent_port}/nothing"),
+        )
         self.finds(NOT_KNOWN, "no rule of any policy", writes=self.web.target(action="write"))
 
     def test_when_a_prober_is_killed_the_next_one_cleans_up_without_an_alarm(self):
         for sig in signal.SIGKILL, signal.SIGTERM:
             prober = Prober(self.cluster, {"reports": self.web.target()}).start()
-            mine = lambda: self.cluster.said("operator", "list", "--subject", "user:probe", "--state", "ACTIVE", "--output", "id").split()
+            mine = lambda: self.cluster.said(
+                "operator", "list", "--subject", "user:probe", "--state", "ACTIVE", "--output", "id"
+            ).split()
             eventually("the prober has an active grant", mine)
             prober.stop(sig)
             if sig == signal.SIGTERM:

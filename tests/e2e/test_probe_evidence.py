@@ -51,8 +51,16 @@ class Evidence(unittest.TestCase):
 
     def target(self, point_type, name, **settings):
         self.point = self.enterContext(point_type(self.cluster, name, [f"{name}/*"]))
-        return {"kind": "http", "resource": f"{name}/probe", "action": "read", "url": f"http://127.0.0.1:{self.point.server.server_port}/",
-                "access-ms": 600000, "timeout-ms": 30000, "bound": "no", **settings}
+        return {
+            "kind": "http",
+            "resource": f"{name}/probe",
+            "action": "read",
+            "url": f"http://127.0.0.1:{self.point.server.server_port}/",
+            "access-ms": 600000,
+            "timeout-ms": 30000,
+            "bound": "no",
+            **settings,
+        }
 
     def serve(self, scheme="http"):
         """Starts a web server, and returns its URL. The prober does not trust its certificate."""
@@ -68,14 +76,24 @@ class Evidence(unittest.TestCase):
 
     def test_a_route_that_rejects_the_prober_is_closed(self):
         plain = self.serve()
-        routes = {"bypass.port": f"http://127.0.0.1:{free_ports(1)[0]}/", "bypass.login": f"{plain}/401", "bypass.forbidden": f"{plain}/403"}
+        routes = {
+            "bypass.port": f"http://127.0.0.1:{free_ports(1)[0]}/",
+            "bypass.login": f"{plain}/401",
+            "bypass.forbidden": f"{plain}/403",
+        }
         code, output = Prober(self.cluster, {"closed": self.target(WebPoint, "closed", **routes)}).once()
         self.assertEqual(code, RIGHT, output)
 
     def test_a_route_without_an_explicit_rejection_is_inconclusive(self):
         plain, silent = self.serve(), self.enterContext(socket.create_server(("127.0.0.1", 0)))
-        routes = {"untrusted": f"{self.serve('https')}/200", "redirect": f"{plain}/302", "path": f"{plain}/404", "overloaded": f"{plain}/503",
-                  "scheme": plain.replace("http", "htpp"), "silent": f"http://127.0.0.1:{silent.getsockname()[1]}/"}
+        routes = {
+            "untrusted": f"{self.serve('https')}/200",
+            "redirect": f"{plain}/302",
+            "path": f"{plain}/404",
+            "overloaded": f"{plain}/503",
+            "scheme": plain.replace("http", "htpp"),
+            "silent": f"http://127.0.0.1:{silent.getsockname()[1]}/",
+        }
         targets = {name: self.target(WebPoint, name, **{"bypass.other": url}) for name, url in routes.items()}
         targets["silent"]["timeout-ms"] = 500
         code, output = Prober(self.cluster, targets).once()
@@ -88,15 +106,27 @@ class Evidence(unittest.TestCase):
         port, options = free_ports(1)[0], self.cluster.dir / "routes.cnf"
         options.write_text(f"[lapse]\nhost = localhost\nport = {port}\nsocket = {self.cluster.dir}/mistyped.sock\n")
         routes = {"postgresql": ("db1.example.org:5432", f"host=127.0.0.1 port={port}"), "mariadb": (options, options)}
-        targets = {kind: {"kind": kind, "resource": f"db/{kind}", "action": "read", "server": server, "bypass.direct": route, "bound": "no", "timeout-ms": 500}
-                   for kind, (route, server) in routes.items()}
+        targets = {
+            kind: {
+                "kind": kind,
+                "resource": f"db/{kind}",
+                "action": "read",
+                "server": server,
+                "bypass.direct": route,
+                "bound": "no",
+                "timeout-ms": 500,
+            }
+            for kind, (route, server) in routes.items()
+        }
         _, output = Prober(self.cluster, targets).once(env=os.environ | {"PGHOST": "127.0.0.1", "PGPORT": str(port)})
         for kind in routes:
             with self.subTest(kind):
                 self.assertIn(f"{kind}: INCONCLUSIVE: cannot verify that the route direct is closed", output)
 
     def test_a_violation_is_measured_until_the_target_closes(self):
-        code, output = Prober(self.cluster, {"cache": self.target(CachingPoint, "cache", **{"max-watch-ms": 600000, "pause-ms": 40})}).once()
+        code, output = Prober(
+            self.cluster, {"cache": self.target(CachingPoint, "cache", **{"max-watch-ms": 600000, "pause-ms": 40})}
+        ).once()
         self.assertEqual(code, FAULT, output)
         self.assertLess(self.point.n_stale, 0, "the prober stopped while the cache was still open")
         self.assertRegex(output, r"the last \d+ ms after the cluster confirmed enforcement\. ")
@@ -104,7 +134,10 @@ class Evidence(unittest.TestCase):
     def test_a_target_that_does_not_close_is_reported_as_still_open(self):
         code, output = Prober(self.cluster, {"open": self.target(LyingPoint, "open", **{"max-watch-ms": 2000})}).once()
         self.assertEqual(code, FAULT, output)
-        self.assertRegex(output, r"for at least \d+ ms after the cluster confirmed enforcement, and was still open when the test stopped")
+        self.assertRegex(
+            output,
+            r"for at least \d+ ms after the cluster confirmed enforcement, and was still open when the test stopped",
+        )
 
 
 if __name__ == "__main__":

@@ -27,15 +27,33 @@ class Profiles(unittest.TestCase):
 
     def lapse(self, *args, code=0, cwd=None, **variables):
         """Runs `lapse` without connection settings in its environment, except for `variables`."""
-        env = {key: value for key, value in self.cluster.environment("dev1").items() if key not in (*SETTINGS, "XDG_CONFIG_HOME")}
+        env = {
+            key: value
+            for key, value in self.cluster.environment("dev1").items()
+            if key not in (*SETTINGS, "XDG_CONFIG_HOME")
+        }
         done = run(LAPSE, *args, check=False, cwd=cwd, env={**env, "HOME": str(self.home), **variables})
         self.assertEqual(done.returncode, code, f"lapse {args}:\n{done.stdout}{done.stderr}")
         return done.stdout + done.stderr
 
     def add(self, name, user, *more, endpoints=None, **how):
         """Adds a profile with relative paths, as a user would type them."""
-        return self.lapse("profile", "add", name, "--endpoints", endpoints or self.cluster.nodes[0].endpoint, "--ca", "ca.pem", "--cert", f"{user}.pem",
-                          "--key", f"{user}.key", *more, cwd=self.cluster.pki.dir, **how)
+        return self.lapse(
+            "profile",
+            "add",
+            name,
+            "--endpoints",
+            endpoints or self.cluster.nodes[0].endpoint,
+            "--ca",
+            "ca.pem",
+            "--cert",
+            f"{user}.pem",
+            "--key",
+            f"{user}.key",
+            *more,
+            cwd=self.cluster.pki.dir,
+            **how,
+        )
 
     def name(self, *args, **how):
         return self.lapse("whoami", "--output", "id", *args, **how).strip()
@@ -56,8 +74,13 @@ class Profiles(unittest.TestCase):
         self.assertEqual(self.name(LAPSE_PROFILE="duty"), "user:oncall")
         self.lapse("profile", "use", "duty")
         self.assertEqual(self.name(), "user:oncall")
-        self.assertEqual([(p["name"], p["in_use"]) for p in map(json.loads, self.lapse("profile", "list", "--output", "json").splitlines())],
-                         [("mine", False), ("duty", True)])
+        self.assertEqual(
+            [
+                (p["name"], p["in_use"])
+                for p in map(json.loads, self.lapse("profile", "list", "--output", "json").splitlines())
+            ],
+            [("mine", False), ("duty", True)],
+        )
         self.lapse("profile", "remove", "duty")
         self.assertIn("lapse profile use", self.lapse("whoami", code=USAGE))
         self.assertIn("did you mean mine", self.lapse("profile", "use", "min", code=NOT_FOUND))

@@ -55,8 +55,18 @@ class ProgramsCase:
         cls.target = Target()
         cls.agent_port, cls.port = free_ports(2)
         cls.agent = Process("agent", cls.cluster.dir, LAPSE, "agent", "--config", cls.write_agent_config()).start()
-        cls.program = Process("program", cls.cluster.dir, "env", f"LAPSE_AGENT=http://127.0.0.1:{cls.agent_port}", *cls.command, cls.port,
-                              "127.0.0.1", cls.target.port, "db/prod/orders", *cls.cluster.pki.files("node1")).start()
+        cls.program = Process(
+            "program",
+            cls.cluster.dir,
+            "env",
+            f"LAPSE_AGENT=http://127.0.0.1:{cls.agent_port}",
+            *cls.command,
+            cls.port,
+            "127.0.0.1",
+            cls.target.port,
+            "db/prod/orders",
+            *cls.cluster.pki.files("node1"),
+        ).start()
         cls.addClassCleanup(cls.agent.stop)
         cls.addClassCleanup(cls.program.stop, signal.SIGKILL)
         eventually("the agent decides", lambda: fetch(cls.agent_port, "/readyz")[0] == 200)
@@ -65,7 +75,8 @@ class ProgramsCase:
     def write_agent_config(cls):
         certificate, key, ca = cls.cluster.pki.files("proxy1")
         path = cls.cluster.dir / "agent.conf"
-        path.write_text(f"""
+        path.write_text(
+            f"""
 [cluster]
 endpoints = {",".join(node.endpoint for node in cls.cluster.nodes)}
 certificate = {certificate}
@@ -79,7 +90,8 @@ termination = sessions
 state-directory = {cls.cluster.dir}/agent
 [http]
 listen = 127.0.0.1:{cls.agent_port}
-""")
+"""
+        )
         return path
 
     def connect(self, name="dev1"):
@@ -88,7 +100,9 @@ listen = 127.0.0.1:{cls.agent_port}
         context = ssl.create_default_context(cafile=ca)
         context.load_cert_chain(certificate, key)
         try:
-            client = context.wrap_socket(socket.create_connection(("127.0.0.1", self.port), harness.WAIT_TIMEOUT_S), server_hostname="localhost")
+            client = context.wrap_socket(
+                socket.create_connection(("127.0.0.1", self.port), harness.WAIT_TIMEOUT_S), server_hostname="localhost"
+            )
         except OSError:
             return None
         self.addCleanup(client.close)
@@ -112,7 +126,7 @@ listen = 127.0.0.1:{cls.agent_port}
         return done.stdout + done.stderr
 
     def assert_connection_is_exposed(self):
-        exposure, = self.cluster.exposures("programs")
+        (exposure,) = self.cluster.exposures("programs")
         self.assertRegex(exposure.session.description, r"tcp_proxy: 127\.0\.0\.1(:| #)\d+")
 
     def wait_resolved(self):
@@ -133,7 +147,10 @@ class Programs(ProgramsCase):
 
     def test_an_operator_sees_a_connection_and_ends_it(self):
         grant, client = self.open_connection()
-        session, = eventually("exactly one session is listed", lambda: len(ids := self.cluster.said("operator", "sessions", "--output", "id").split()) == 1 and ids)
+        (session,) = eventually(
+            "exactly one session is listed",
+            lambda: len(ids := self.cluster.said("operator", "sessions", "--output", "id").split()) == 1 and ids,
+        )
         self.assertIn("tcp_proxy: 127.0.0.1", self.cluster.said("operator", "sessions"))
         self.cluster.lapse("operator", "sessions", "terminate", session, "--reason", "a restart at noon")
         self.assertFalse(self.echoes(client))
@@ -176,7 +193,10 @@ class Programs(ProgramsCase):
         time.sleep(0.6)  # Allows time for a scan, which must not complete.
         self.assertIn("NOT ENDED", self.revoke(grant, code=7))
         self.program.send(signal.SIGCONT)
-        eventually("the revocation is done", lambda: self.cluster.lapse("oncall", "barrier", grant.id, code=None).returncode == 0)
+        eventually(
+            "the revocation is done",
+            lambda: self.cluster.lapse("oncall", "barrier", grant.id, code=None).returncode == 0,
+        )
         self.assertFalse(self.echoes(client), "G5: a connection is open after an enforced revocation")
 
 
@@ -186,7 +206,9 @@ class Python(Programs, unittest.TestCase):
     def test_a_connection_whose_client_has_disconnected_is_closed_at_the_target(self):
         grant, client = self.open_connection()
         client.settimeout(1)
-        with self.assertRaises(TimeoutError):  # Fill the buffers in both directions, so that the target's side stays open.
+        with self.assertRaises(
+            TimeoutError
+        ):  # Fill the buffers in both directions, so that the target's side stays open.
             while True:
                 client.sendall(bytes(65536))
         client.close()

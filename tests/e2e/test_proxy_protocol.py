@@ -20,15 +20,22 @@ from proxies import Process  # noqa: E402
 
 CLIENT, LOAD_BALANCER, UNLISTED = "127.0.0.1", "127.0.0.9", "127.0.0.8"
 # HAProxy's options for each way of forwarding. The last option adds an extension to the header.
-ROUTES = {"v1": f"source {LOAD_BALANCER} send-proxy", "v2": f"source {LOAD_BALANCER} send-proxy-v2 proxy-v2-options crc32c",
-          "missing header": f"source {LOAD_BALANCER}", "unlisted": f"source {UNLISTED}",
-          "unlisted v1": f"source {UNLISTED} send-proxy", "unlisted v2": f"source {UNLISTED} send-proxy-v2"}
+ROUTES = {
+    "v1": f"source {LOAD_BALANCER} send-proxy",
+    "v2": f"source {LOAD_BALANCER} send-proxy-v2 proxy-v2-options crc32c",
+    "missing header": f"source {LOAD_BALANCER}",
+    "unlisted": f"source {UNLISTED}",
+    "unlisted v1": f"source {UNLISTED} send-proxy",
+    "unlisted v2": f"source {UNLISTED} send-proxy-v2",
+}
 LOGIN_CONNECTIONS = 256  # LIMIT_LOGIN_CONNECTIONS
 
 
 def setUpModule():
     global cluster
-    cluster = unittest.enterModuleContext(LoginCluster(settings={"login-proxy-protocol-from": f"192.0.2.0/24, {LOAD_BALANCER}"}))
+    cluster = unittest.enterModuleContext(
+        LoginCluster(settings={"login-proxy-protocol-from": f"192.0.2.0/24, {LOAD_BALANCER}"})
+    )
 
 
 def tearDownModule():
@@ -39,8 +46,13 @@ def start_haproxy(test, target_port):
     """Returns the port of each route to `target_port`."""
     ports = dict(zip(ROUTES, free_ports(len(ROUTES))))
     path = cluster.dir / "haproxy.cfg"
-    path.write_text("global\n maxconn 100\ndefaults\n mode tcp\n timeout connect 60s\n timeout client 60s\n timeout server 60s\n" + "".join(
-        f"listen route{port}\n bind 127.0.0.1:{port}\n server target 127.0.0.1:{target_port} {ROUTES[name]}\n" for name, port in ports.items()))
+    path.write_text(
+        "global\n maxconn 100\ndefaults\n mode tcp\n timeout connect 60s\n timeout client 60s\n timeout server 60s\n"
+        + "".join(
+            f"listen route{port}\n bind 127.0.0.1:{port}\n server target 127.0.0.1:{target_port} {ROUTES[name]}\n"
+            for name, port in ports.items()
+        )
+    )
     test.addClassCleanup(Process("haproxy", cluster.dir, "haproxy", "-db", "-f", path).start().stop, signal.SIGKILL)
     eventually("HAProxy listens", lambda: all(run("ss", "-Hltn", f"sport = :{port}").stdout for port in ports.values()))
     return ports
@@ -63,7 +75,9 @@ class DatabaseProxy(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster, cls.server = cluster, cls.enterClassContext(Postgres())
         cls.server.sql(test_proxy.SCHEMA)
-        cls.proxy = test_proxy.Proxy(cls, lease_ms=15000, point=f"[proxy]\nproxy-protocol-from = {LOAD_BALANCER}").start()
+        cls.proxy = test_proxy.Proxy(
+            cls, lease_ms=15000, point=f"[proxy]\nproxy-protocol-from = {LOAD_BALANCER}"
+        ).start()
         cls.addClassCleanup(cls.proxy.stop, signal.SIGINT)
         cls.ports = start_haproxy(cls, cls.proxy.port) | {"direct": cls.proxy.port}
         cls.tokens = {}
@@ -76,7 +90,18 @@ class DatabaseProxy(unittest.TestCase):
     def admits(cls, route, bound_address):
         """Returns whether a token that is bound to an address works on a route."""
         target = f"host=127.0.0.1 port={cls.ports[route]} user=read dbname=orders sslmode=verify-ca sslrootcert={cluster.pki.dir}/ca.pem"
-        return run("psql", "-XAtqw", target, "-c", "SELECT 1", check=False, env=os.environ | {"PGPASSWORD": cls.tokens[bound_address]}).stdout == "1\n"
+        return (
+            run(
+                "psql",
+                "-XAtqw",
+                target,
+                "-c",
+                "SELECT 1",
+                check=False,
+                env=os.environ | {"PGPASSWORD": cls.tokens[bound_address]},
+            ).stdout
+            == "1\n"
+        )
 
     def test_a_binding_applies_to_the_address_in_the_header(self):
         for route in "v1", "v2", "direct":
@@ -85,10 +110,18 @@ class DatabaseProxy(unittest.TestCase):
                 self.assertFalse(self.admits(route, LOAD_BALANCER))
 
     def test_a_missing_or_unexpected_header_is_rejected(self):
-        for route, address in ("missing header", LOAD_BALANCER), ("unlisted v1", CLIENT), ("unlisted v2", CLIENT), ("unlisted v2", UNLISTED):
+        for route, address in (
+            ("missing header", LOAD_BALANCER),
+            ("unlisted v1", CLIENT),
+            ("unlisted v2", CLIENT),
+            ("unlisted v2", UNLISTED),
+        ):
             with self.subTest(route):
                 self.assertFalse(self.admits(route, address))
-        eventually("the proxy logs the violation", lambda: "is listed as a load balancer, but sent no header" in self.proxy.log())
+        eventually(
+            "the proxy logs the violation",
+            lambda: "is listed as a load balancer, but sent no header" in self.proxy.log(),
+        )
 
     def test_the_list_is_reloaded(self):
         path = cluster.dir / "proxy.conf"
@@ -99,7 +132,9 @@ class DatabaseProxy(unittest.TestCase):
             eventually("the proxy applies the list", lambda: self.admits("unlisted v2", CLIENT) == is_listed)
 
     def test_G8_an_incomplete_header_times_out_at_both_ports(self):
-        with connect_as_load_balancer(self.proxy.port, b"PROXY TCP4") as proxy, connect_as_load_balancer(cluster.login_ports[0], b"PROXY TCP4") as login:
+        with connect_as_load_balancer(self.proxy.port, b"PROXY TCP4") as proxy, connect_as_load_balancer(
+            cluster.login_ports[0], b"PROXY TCP4"
+        ) as login:
             wait_closed(proxy)
             wait_closed(login)
 
@@ -112,13 +147,19 @@ class LoginPort(unittest.TestCase):
 
     def is_served(self, connection):
         context = ssl.create_default_context(cafile=cluster.pki.dir / "ca.pem")
-        with contextlib.suppress(OSError), connection, context.wrap_socket(connection, server_hostname="localhost") as secure:
+        with contextlib.suppress(OSError), connection, context.wrap_socket(
+            connection, server_hostname="localhost"
+        ) as secure:
             secure.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
             return secure.recv(4096).startswith(b"HTTP/1.1 404")
         return False
 
     def test_the_header_is_required_from_load_balancers_and_rejected_from_other_peers(self):
-        served = {route for route, port in self.ports.items() if self.is_served(socket.create_connection(("127.0.0.1", port), WAIT_TIMEOUT_S))}
+        served = {
+            route
+            for route, port in self.ports.items()
+            if self.is_served(socket.create_connection(("127.0.0.1", port), WAIT_TIMEOUT_S))
+        }
         self.assertEqual(served, {"v1", "v2", "direct", "unlisted"})
         eventually("the node logs the violation", lambda: "violates the PROXY protocol" in cluster.nodes[0].log())
 
@@ -126,8 +167,12 @@ class LoginPort(unittest.TestCase):
         def survives_flood():
             """Returns whether a legitimate connection stays open during a flood. On a busy machine, the idle timeout may close it instead."""
             with contextlib.ExitStack() as stack:
-                honest, *flood = (stack.enter_context(connect_as_load_balancer(self.port, f"PROXY TCP4 {client} 10.0.0.1 4711 443\r\n".encode()))
-                                  for client in ["10.1.0.1"] + ["10.2.0.1"] * (LOGIN_CONNECTIONS + 10))
+                honest, *flood = (
+                    stack.enter_context(
+                        connect_as_load_balancer(self.port, f"PROXY TCP4 {client} 10.0.0.1 4711 443\r\n".encode())
+                    )
+                    for client in ["10.1.0.1"] + ["10.2.0.1"] * (LOGIN_CONNECTIONS + 10)
+                )
                 wait_closed(flood[0])
                 return self.is_served(honest)
 

@@ -90,7 +90,10 @@ class FarRegions(unittest.TestCase):
                 eventually(f"node {node.id} is ready", node.is_ready)
             # A lease renewal has expired by the time it arrives, and the node must warn operators about that.
             warnings_text = lambda: " ".join(cluster.status(cluster.followers()[0]).warnings)
-            eventually("a node reports why its enforcement points deny", lambda: "deny all access: the leader responds too slowly" in warnings_text())
+            eventually(
+                "a node reports why its enforcement points deny",
+                lambda: "deny all access: the leader responds too slowly" in warnings_text(),
+            )
 
     @long_run_only
     def test_watches_stay_open_with_five_voters_at_the_maximum_distance(self):
@@ -107,7 +110,9 @@ class FarRegions(unittest.TestCase):
             for point in points:
                 eventually(f"{point.name} may decide", point.promised)
             grant = cluster.request_active()
-            self.assertTrue(cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over", wait="ENFORCED").barrier.done)
+            self.assertTrue(
+                cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over", wait="ENFORCED").barrier.done
+            )
             for point in points:
                 self.assertTrue(point.promised(), point.name)
                 point.silence()
@@ -121,7 +126,11 @@ class FarRegions(unittest.TestCase):
             cluster.cut_off = node
             grant = cluster.request_active(node=near.node)
             # The revocation returns only after the far point's lease has expired.
-            self.assertTrue(cluster.grants("operator", "Revoke", node=near.node, grant_id=grant.id, reason="over", wait="ENFORCED").barrier.done)
+            self.assertTrue(
+                cluster.grants(
+                    "operator", "Revoke", node=near.node, grant_id=grant.id, reason="over", wait="ENFORCED"
+                ).barrier.done
+            )
             self.assertFalse(far.promised())
             self.assertTrue(near.promised())
             cluster.cut_off = None

@@ -12,7 +12,9 @@ from harness import LAPSED, Cluster, eventually, generated, grpc, messages, prin
 
 class Restore(unittest.TestCase):
     def check(self, cluster, node, allowed):
-        response = cluster.grants("proxy1", "Check", node, subject=principal("dev1"), resource="db/prod/orders", action="read")
+        response = cluster.grants(
+            "proxy1", "Check", node, subject=principal("dev1"), resource="db/prod/orders", action="read"
+        )
         self.assertEqual(response.allowed, allowed, response.verdict)
 
     def refused(self, cluster, node, user, method, **fields):
@@ -27,12 +29,29 @@ class Restore(unittest.TestCase):
 
     def inspect_and_open(self, cluster, node, grant, state="REVOKED", since=()):
         """Asserts that the closed cluster serves only operators. Then opens it, and asserts that it serves all users without the ended grant."""
-        self.refused(cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
-        self.refused(cluster, node, "dev1", "Request", subject=principal("dev1"), resource="db/x", actions=["read"], justification="x", duration_ms=60000)
+        self.refused(
+            cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read"
+        )
+        self.refused(
+            cluster,
+            node,
+            "dev1",
+            "Request",
+            subject=principal("dev1"),
+            resource="db/x",
+            actions=["read"],
+            justification="x",
+            duration_ms=60000,
+        )
         self.assertIn(state, cluster.said("operator", "get", grant.id))
         self.assertIn("nothing was changed", cluster.said("operator", "cluster", "open", code=5))
-        self.assertIn("serves only operators", cluster.lapse("operator", "cluster", "check", "--endpoints", node.endpoint, code=1).stdout)
-        self.refused(cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
+        self.assertIn(
+            "serves only operators",
+            cluster.lapse("operator", "cluster", "check", "--endpoints", node.endpoint, code=1).stdout,
+        )
+        self.refused(
+            cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read"
+        )
         cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", *since)
         self.check(cluster, node, False)
         cluster.request_active(node)
@@ -41,10 +60,14 @@ class Restore(unittest.TestCase):
 
     def attest_restore(self, cluster):
         """Runs the runbook's commands for the exposure that a restore opens."""
-        exposure, = cluster.call("operator", "Enforcement", "ListExposures").exposures
-        self.assertEqual((exposure.kind, exposure.scope, exposure.widened), (messages("grant").EXPOSURE_RESTORE, "*", True))
-        listing, attestation = (shlex.split(block.replace("4711", str(exposure.id)))[1:]
-                                for block in documents.blocks("docs/operations/restore.md", "bash", "## Resolve the exposures"))
+        (exposure,) = cluster.call("operator", "Enforcement", "ListExposures").exposures
+        self.assertEqual(
+            (exposure.kind, exposure.scope, exposure.widened), (messages("grant").EXPOSURE_RESTORE, "*", True)
+        )
+        listing, attestation = (
+            shlex.split(block.replace("4711", str(exposure.id)))[1:]
+            for block in documents.blocks("docs/operations/restore.md", "bash", "## Resolve the exposures")
+        )
         self.assertIn("RESTORE", cluster.said("operator", *listing))
         self.assertEqual(cluster.said("operator", "exposures", "--output", "id").split(), [str(exposure.id)])
         cluster.lapse("operator", *attestation)
@@ -64,8 +87,19 @@ class Restore(unittest.TestCase):
             first, second, old = cluster.nodes
             for node in first, second:
                 shutil.rmtree(node.dir)
-            output = run(LAPSED, "restore", "--from", kept, "--node-id", 1, "--address", f"127.0.0.1:{first.peer_port}", "--data-dir", first.dir,
-                       "--keep-grants").stdout
+            output = run(
+                LAPSED,
+                "restore",
+                "--from",
+                kept,
+                "--node-id",
+                1,
+                "--address",
+                f"127.0.0.1:{first.peer_port}",
+                "--data-dir",
+                first.dir,
+                "--keep-grants",
+            ).stdout
             self.assertRegex(output, r"cluster +test-\w+, node 1\n")
             self.alone(cluster, first.start())
             cluster.wait_ready()

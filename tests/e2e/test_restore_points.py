@@ -25,19 +25,36 @@ SESSIONS = "termination = sessions\n[local]\nlisten = unix:{state}.sock\nstate =
 
 class RestorePoints(unittest.TestCase):
     def agent(self, cluster, settings=CHECKS):
-        self.port, = free_ports(1)
+        (self.port,) = free_ports(1)
         certificate, key, ca_file = cluster.pki.files("proxy1")
         config = cluster.dir / "agent.conf"
-        config.write_text((AGENT + settings).format(endpoint=cluster.nodes[0].endpoint, certificate=certificate, key=key, authorities=ca_file, state=cluster.dir / "state", port=self.port))
+        config.write_text(
+            (AGENT + settings).format(
+                endpoint=cluster.nodes[0].endpoint,
+                certificate=certificate,
+                key=key,
+                authorities=ca_file,
+                state=cluster.dir / "state",
+                port=self.port,
+            )
+        )
         return Process("agent", cluster.dir, LAPSE, "agent", "--config", config)
 
     def permits(self, resource):
-        evaluation = {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "database", "id": resource}, "action": {"name": "read"}}
-        return json.loads(fetch(self.port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(evaluation))[2])["decision"]
+        evaluation = {
+            "subject": {"type": "user", "id": "dev1"},
+            "resource": {"type": "database", "id": resource},
+            "action": {"name": "read"},
+        }
+        return json.loads(
+            fetch(
+                self.port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(evaluation)
+            )[2]
+        )["decision"]
 
     def restore(self, cluster):
         """Recovers the cluster from its one node, as after the loss of all other nodes."""
-        node, = cluster.nodes
+        (node,) = cluster.nodes
         node.kill()
         run(LAPSED, "recover", "--data-dir", node.dir, "--yes")
         node.start()
@@ -53,9 +70,14 @@ class RestorePoints(unittest.TestCase):
             self.restore(cluster)
             cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--unsigned")
             cluster.request_active(resource="db/new")
-            eventually("the agent reports the missing signature", lambda: "lapse cluster open --recovery-key" in fetch(self.port, "/readyz")[2])
+            eventually(
+                "the agent reports the missing signature",
+                lambda: "lapse cluster open --recovery-key" in fetch(self.port, "/readyz")[2],
+            )
             self.assertFalse(self.permits("db/old") or self.permits("db/new"))
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key")
+            cluster.lapse(
+                "operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key"
+            )
             eventually("the agent follows", lambda: self.permits("db/new"))
             self.assertFalse(self.permits("db/old"), "the restore must have revoked the old grant")
 
@@ -65,9 +87,13 @@ class RestorePoints(unittest.TestCase):
             self.addCleanup(agent.stop)
             eventually("the agent has saved a head", (cluster.dir / "state" / "audit-head.json").exists, pause_s=0.0001)
             agent.stop(signal.SIGKILL)
-            self.assertTrue((cluster.dir / "state" / "history.json").exists(), "the recovery key must be saved before the head")
+            self.assertTrue(
+                (cluster.dir / "state" / "history.json").exists(), "the recovery key must be saved before the head"
+            )
             self.restore(cluster)
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key")
+            cluster.lapse(
+                "operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key"
+            )
             cluster.request_active(resource="db/new")
             agent.start()
             eventually("the agent decides", lambda: fetch(self.port, "/readyz")[0] == 200)
@@ -81,10 +107,15 @@ class RestorePoints(unittest.TestCase):
             eventually("the agent is registered", lambda: cluster.call("operator", "Enforcement", "ListPoints").points)
             agent.stop(signal.SIGKILL)
             self.restore(cluster)
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key")
+            cluster.lapse(
+                "operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key"
+            )
 
             def exposures():
-                return {(e.kind, e.point, e.widened) for e in cluster.call("operator", "Enforcement", "ListExposures").exposures}
+                return {
+                    (e.kind, e.point, e.widened)
+                    for e in cluster.call("operator", "Enforcement", "ListExposures").exposures
+                }
 
             # The restored store has no grant, but the agent may have used one that was issued after the backup.
             restore = (types.EXPOSURE_RESTORE, "", True)

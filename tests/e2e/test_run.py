@@ -11,7 +11,7 @@ from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, pri
 
 DENIED = 2
 # A script that writes its pid and runs until it is terminated.
-WAITS = 'echo $$ >pid.new; mv pid.new pid; exec sleep 1000'
+WAITS = "echo $$ >pid.new; mv pid.new pid; exec sleep 1000"
 
 
 def runs(pid):
@@ -36,9 +36,31 @@ class Run(unittest.TestCase):
     def start(self, script, duration="10m", **how):
         """Starts `lapse run` with a shell script. Returns the process and the ID of the requested grant."""
         self.resource = f"db/{self.id().rsplit('.')[-1]}"
-        run = subprocess.Popen([LAPSE, "run", "--resource", self.resource, "--action", "write", "--duration", duration, "--reason", "release 4.2",
-                                "--", "sh", "-c", script], cwd=self.dir, env=self.cluster.environment("dev1"), stdin=subprocess.DEVNULL,
-                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **how)
+        run = subprocess.Popen(
+            [
+                LAPSE,
+                "run",
+                "--resource",
+                self.resource,
+                "--action",
+                "write",
+                "--duration",
+                duration,
+                "--reason",
+                "release 4.2",
+                "--",
+                "sh",
+                "-c",
+                script,
+            ],
+            cwd=self.dir,
+            env=self.cluster.environment("dev1"),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            **how,
+        )
         self.addCleanup(run.stdout.close)
         self.addCleanup(run.wait)
         self.addCleanup(run.kill)
@@ -46,6 +68,7 @@ class Run(unittest.TestCase):
         def asked():
             self.assertIsNone(run.poll(), run.stdout.read() if run.poll() is not None else "")
             return self.cluster.grants("operator", "List", filter={"resource": self.resource, "states": [1]}).grants
+
         found = eventually("the request is pending", asked)
         return run, found[0].id
 
@@ -55,7 +78,9 @@ class Run(unittest.TestCase):
         return run, grant
 
     def pid(self, name="pid"):
-        return int(eventually(f"{name} is written", lambda: (self.dir / name).exists() and (self.dir / name).read_text()))
+        return int(
+            eventually(f"{name} is written", lambda: (self.dir / name).exists() and (self.dir / name).read_text())
+        )
 
     def assert_prints(self, run, text):
         self.assertTrue(any(text in line for line in run.stdout), f"it has ended without {text}")
@@ -79,7 +104,21 @@ class Run(unittest.TestCase):
         self.assertEqual(self.grant(grant).state, 6, "the grant must be completed when the command exits")
 
     def test_no_grant_is_requested_for_a_missing_program(self):
-        done = self.cluster.lapse("dev1", "run", "--resource", "db/typo", "--action", "write", "--duration", "1m", "--reason", "x", "--", "./migrat", code=127)
+        done = self.cluster.lapse(
+            "dev1",
+            "run",
+            "--resource",
+            "db/typo",
+            "--action",
+            "write",
+            "--duration",
+            "1m",
+            "--reason",
+            "x",
+            "--",
+            "./migrat",
+            code=127,
+        )
         self.assertIn("./migrat", done.stderr)
         self.assertFalse(self.cluster.grants("operator", "List", filter={"resource": "db/typo"}).grants)
 
@@ -112,8 +151,10 @@ class Run(unittest.TestCase):
 
     def test_waiting_prints_the_possible_approvers(self):
         policy = self.dir / "steps.yaml"
-        policy.write_text('policy: steps\nrules:\n  - name: two\n    requesters: ["*"]\n    resources: ["*"]\n    approval:\n      steps:\n'
-                          '        - {count: 1, approvers: ["user:oncall"]}\n        - {count: 1, approvers: ["user:lead-*", "user:operator"]}\n')
+        policy.write_text(
+            'policy: steps\nrules:\n  - name: two\n    requesters: ["*"]\n    resources: ["*"]\n    approval:\n      steps:\n'
+            '        - {count: 1, approvers: ["user:oncall"]}\n        - {count: 1, approvers: ["user:lead-*", "user:operator"]}\n'
+        )
         self.cluster.lapse("operator", "cluster", "roles", "set", "user:lead-1", "approver")
         self.cluster.lapse("operator", "policy", "apply", policy)
         try:
@@ -129,7 +170,9 @@ class Run(unittest.TestCase):
     def test_the_program_ends_when_its_owner_is_locked(self):
         run, _ = self.approved(WAITS)
         pid = self.pid()
-        self.cluster.lapse("operator", "lock", "subject", "user:dev1", "--reason", "laptop stolen", "--until", "committed")
+        self.cluster.lapse(
+            "operator", "lock", "subject", "user:dev1", "--reason", "laptop stolen", "--until", "committed"
+        )
         try:
             self.assertIn("user:dev1 is locked", run.communicate()[0])
         finally:
@@ -139,17 +182,31 @@ class Run(unittest.TestCase):
     def test_the_program_ends_at_the_deadline(self):
         run, _ = self.approved(WAITS, duration="1s")
         self.assertIn("has ended", run.communicate()[0])
-        self.assertFalse((self.dir / "pid").exists() and runs(self.pid()))  # On a busy machine, the program may not have started.
+        self.assertFalse(
+            (self.dir / "pid").exists() and runs(self.pid())
+        )  # On a busy machine, the program may not have started.
 
     def test_a_killed_run_leaves_neither_a_process_nor_access(self):
-        for sig, kills_supervisor in (signal.SIGTERM, False), (signal.SIGHUP, False), (signal.SIGKILL, False), (signal.SIGKILL, True):
+        for sig, kills_supervisor in (
+            (signal.SIGTERM, False),
+            (signal.SIGHUP, False),
+            (signal.SIGKILL, False),
+            (signal.SIGKILL, True),
+        ):
             with self.subTest(sig.name, kills_supervisor=kills_supervisor):
                 (self.dir / "pid").unlink(missing_ok=True)
                 (self.dir / "child").unlink(missing_ok=True)
                 # An orphaned child in a separate session.
-                run, grant = self.approved("(setsid sh -c 'echo $$ >child.new; mv child.new child; exec sleep 1000' &); " + WAITS)
+                run, grant = self.approved(
+                    "(setsid sh -c 'echo $$ >child.new; mv child.new child; exec sleep 1000' &); " + WAITS
+                )
                 pid, child = self.pid(), self.pid("child")
-                os.kill(int(pathlib.Path(f"/proc/{run.pid}/task/{run.pid}/children").read_text()) if kills_supervisor else run.pid, sig)
+                os.kill(
+                    int(pathlib.Path(f"/proc/{run.pid}/task/{run.pid}/children").read_text())
+                    if kills_supervisor
+                    else run.pid,
+                    sig,
+                )
                 run.wait(WAIT_TIMEOUT_S)
                 self.ends_as(grant, "COMPLETED")
                 self.assertFalse(runs(pid) or runs(child))

@@ -27,7 +27,10 @@ class Sessions(unittest.TestCase):
     def tearDown(self):
         self.first.ask("release")
         self.second.ask("release")
-        eventually("all sessions are closed", lambda: "No registered enforcement point reports a session" in self.lapse("operator", "sessions"))
+        eventually(
+            "all sessions are closed",
+            lambda: "No registered enforcement point reports a session" in self.lapse("operator", "sessions"),
+        )
 
     def lapse(self, user, *words):
         done = cli(self.cluster, user, *words)
@@ -43,7 +46,9 @@ class Sessions(unittest.TestCase):
         eventually("the guard has the grant", lambda: probe.check(grant)["permit"])
         number = probe.session(grant, description)
         self.assertGreater(number, 0)
-        new = eventually("the session is listed", lambda: set(self.lapse("operator", "sessions", "--output", "id").split()) - before)
+        new = eventually(
+            "the session is listed", lambda: set(self.lapse("operator", "sessions", "--output", "id").split()) - before
+        )
         return new.pop(), number
 
     def leave(self, probe, number):
@@ -54,12 +59,21 @@ class Sessions(unittest.TestCase):
         other = self.cluster.request_active(resource="db/test/stock", subject=principal("dev2"))
         session, number = self.begin(self.first, mine, "psql@192.0.2.7")
         _, second = self.begin(self.second, other)
-        self.assertRegex(self.lapse("operator", "sessions"),
-                         rf"(?m)^{session} +{principal('dev1')} +db/prod/orders +edge-1 +.* {mine.id} +psql@192.0.2.7 *$")
-        for flags, grants in (([], [mine.id, other.id]), (["--subject", principal("dev2")], [other.id]), (["--resource", "db/prod/*"], [mine.id]),
-                              (["--point", "edge-2"], [other.id]), (["--point", "edge-2", "--resource", "db/prod/*"], [])):
+        self.assertRegex(
+            self.lapse("operator", "sessions"),
+            rf"(?m)^{session} +{principal('dev1')} +db/prod/orders +edge-1 +.* {mine.id} +psql@192.0.2.7 *$",
+        )
+        for flags, grants in (
+            ([], [mine.id, other.id]),
+            (["--subject", principal("dev2")], [other.id]),
+            (["--resource", "db/prod/*"], [mine.id]),
+            (["--point", "edge-2"], [other.id]),
+            (["--point", "edge-2", "--resource", "db/prod/*"], []),
+        ):
             self.assertEqual(sorted(one["grant_id"] for one in self.listed("auditor", *flags)), sorted(grants), flags)
-        self.assertEqual([one["grant_id"] for one in self.listed("dev2")], [other.id], "a requester must see only their own sessions")
+        self.assertEqual(
+            [one["grant_id"] for one in self.listed("dev2")], [other.id], "a requester must see only their own sessions"
+        )
         self.leave(self.first, number)
         self.leave(self.second, second)
 
@@ -68,9 +82,13 @@ class Sessions(unittest.TestCase):
         session, number = self.begin(self.first, grant)
         other, second = self.begin(self.first, grant)
         self.first.ask("hold")
-        ending = self.background.submit(cli, self.cluster, "operator", "sessions", "terminate", session, "--reason", "a restart at noon")
+        ending = self.background.submit(
+            cli, self.cluster, "operator", "sessions", "terminate", session, "--reason", "a restart at noon"
+        )
         notice = self.first.wait_for("end_session", number=number)
-        self.assertEqual((notice["reason"], notice["detail"], notice["grant"]), ("ENDED", "a restart at noon", grant.id))
+        self.assertEqual(
+            (notice["reason"], notice["detail"], notice["grant"]), ("ENDED", "a restart at noon", grant.id)
+        )
         self.assertIn(session, self.lapse("operator", "sessions"))
         self.assertFalse(ending.done(), "the command returned while the session was open")
         self.first.ask("release")
@@ -84,7 +102,10 @@ class Sessions(unittest.TestCase):
         again = cli(self.cluster, "operator", "sessions", "terminate", session)
         self.assertEqual(again.returncode, 3, again.stderr)
         self.assertIn("no such session is open", again.stderr)
-        self.assertIn("requested the termination of a session at edge-1", cli(self.cluster, "operator", "evidence", grant.id).stdout)
+        self.assertIn(
+            "requested the termination of a session at edge-1",
+            cli(self.cluster, "operator", "evidence", grant.id).stdout,
+        )
         self.lapse("dev1", "sessions", "terminate", other)
         self.first.wait_for("end_session", number=second)
 
@@ -99,22 +120,32 @@ class Sessions(unittest.TestCase):
             late = cli(self.cluster, "operator", "sessions", "terminate", session, "--timeout", "3s")
             self.assertEqual(late.returncode, 4, late.stderr)
             return "no response within" not in late.stderr and late.stderr
+
         self.assertIn("PENDING: edge-2", eventually("the node answers before the command's own deadline", answer))
         self.assertIn(session, self.lapse("operator", "sessions"))
 
     def test_on_a_dead_point_termination_reports_whether_the_session_may_still_be_open(self):
         grant = self.cluster.request_active(resource="db/prod/dies")
         ends = {"always": 0, "sessions": 7}
-        probes = [Probe(self.cluster, f"dies-{kind}", ends=kind, lease_ms=1000, session_end_ms=2000).wait_deciding() for kind in ends]
+        probes = [
+            Probe(self.cluster, f"dies-{kind}", ends=kind, lease_ms=1000, session_end_ms=2000).wait_deciding()
+            for kind in ends
+        ]
         calls = []
         for probe in probes:
             session, number = self.begin(probe, grant)
             probe.ask("hold")
-            calls.append(self.background.submit(cli, self.cluster, "operator", "sessions", "terminate", session, "--timeout", "60s"))
+            calls.append(
+                self.background.submit(
+                    cli, self.cluster, "operator", "sessions", "terminate", session, "--timeout", "60s"
+                )
+            )
             probe.wait_for("end_session", number=number)
             probe.kill()
             probe.start().wait_deciding()  # The new instance replaces the killed one.
-        self.assertEqual([call.result().returncode for call in calls], list(ends.values()), [call.result().stderr for call in calls])
+        self.assertEqual(
+            [call.result().returncode for call in calls], list(ends.values()), [call.result().stderr for call in calls]
+        )
         self.assertIn("NOT ENDED: dies-sessions is no longer registered", calls[1].result().stderr)
         for probe in probes:
             probe.quit()
@@ -124,7 +155,15 @@ class Sessions(unittest.TestCase):
         numbers = [self.begin(self.first, grant)[1] for _ in range(5)]
         seen, token = [], ""
         for node in itertools.cycle(self.cluster.nodes):
-            page = self.cluster.call("auditor", "Enforcement", "ListSessions", node, page_size=2, page_token=token, filter={"resource": "db/prod/pages"})
+            page = self.cluster.call(
+                "auditor",
+                "Enforcement",
+                "ListSessions",
+                node,
+                page_size=2,
+                page_token=token,
+                filter={"resource": "db/prod/pages"},
+            )
             self.assertLessEqual(len(page.sessions), 2)
             seen += [session.id for session in page.sessions]
             token = page.next_page_token

@@ -27,8 +27,12 @@ class Case(unittest.TestCase):
     def start_cluster(self, **settings):
         self.cluster = self.enterContext(Cluster(settings=SETTINGS | settings))
         for node in self.cluster.nodes:
-            eventually("the node knows all endpoints", lambda: all(
-                member.endpoint for member in self.cluster.call("auditor", "Cluster", "ListMembers", node).members))
+            eventually(
+                "the node knows all endpoints",
+                lambda: all(
+                    member.endpoint for member in self.cluster.call("auditor", "Cluster", "ListMembers", node).members
+                ),
+            )
 
     def start_agent(self, name, node, scope="db/*"):
         agent = Agent(self.cluster, name, [node], point=f"lease-ms = {LEASE_MS}", scope=scope).start()
@@ -38,8 +42,15 @@ class Case(unittest.TestCase):
 
     def start_command(self, node, user, *args):
         """Starts `lapse` with one seed, so that it uses `node` and learns the other members."""
-        environment = self.cluster.environment(user) | {"LAPSE_ENDPOINTS": node.endpoint, "XDG_CACHE_HOME": str(self.cluster.dir / args[0])}
-        command = self.enterContext(subprocess.Popen([LAPSE, *args], env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
+        environment = self.cluster.environment(user) | {
+            "LAPSE_ENDPOINTS": node.endpoint,
+            "XDG_CACHE_HOME": str(self.cluster.dir / args[0]),
+        }
+        command = self.enterContext(
+            subprocess.Popen(
+                [LAPSE, *args], env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+            )
+        )
         self.addCleanup(command.kill)
         return command
 
@@ -47,7 +58,9 @@ class Case(unittest.TestCase):
         return [other for other in self.cluster.nodes if other is not node]
 
     def wait_for_standbys(self, node, count):
-        eventually("the standby connections are open", lambda: total(self.others(node), "lapse_standby_connections") == count)
+        eventually(
+            "the standby connections are open", lambda: total(self.others(node), "lapse_standby_connections") == count
+        )
 
     def freeze(self, node):
         node.pause()
@@ -65,7 +78,18 @@ class Points(Case):
         self.wait_for_standbys(node, 2)
 
         self.freeze(node)
-        self.cluster.lapse("operator", "revoke", grant.id, "--reason", "test", "--timeout", "20s", "--endpoints", others[0].endpoint, code=CHECK_ONLY)
+        self.cluster.lapse(
+            "operator",
+            "revoke",
+            grant.id,
+            "--reason",
+            "test",
+            "--timeout",
+            "20s",
+            "--endpoints",
+            others[0].endpoint,
+            code=CHECK_ONLY,
+        )
         self.assertEqual(awaited.verdict(), "NO_GRANT")
         self.assertGreaterEqual(total(others, "lapse_failover_hints_total"), 1)
         # No revocation has waited for the second point, so it is still connected to the frozen node, and still decides from its cache.
@@ -85,7 +109,18 @@ class Points(Case):
         agent = self.start_agent("awaited", node)
         agent.wait_for("ALLOWS")
         self.freeze(node)
-        done = self.cluster.lapse("operator", "revoke", grant.id, "--reason", "test", "--timeout", "2s", "--endpoints", other.endpoint, code=None)
+        done = self.cluster.lapse(
+            "operator",
+            "revoke",
+            grant.id,
+            "--reason",
+            "test",
+            "--timeout",
+            "2s",
+            "--endpoints",
+            other.endpoint,
+            code=None,
+        )
         self.assertIn("PENDING", done.stderr)
         self.assertEqual(agent.verdict(), "ALLOWS")
         eventually("the other follower reports the frozen node", lambda: other.metric("lapse_unresponsive_nodes") == 1)
@@ -99,7 +134,9 @@ class Clients(Case):
         grant = self.cluster.request_active()
         agent = self.start_agent("slow", other)
         agent.wait_for("ALLOWS")
-        eventually("the agent has a standby connection", lambda: total(self.others(other), "lapse_standby_connections") == 1)
+        eventually(
+            "the agent has a standby connection", lambda: total(self.others(other), "lapse_standby_connections") == 1
+        )
         before = total(self.others(node), "lapse_standby_connections")
         agent.send(signal.SIGSTOP)
         watch = self.start_command(node, "auditor", "watch")
@@ -131,15 +168,19 @@ class Clients(Case):
 class Limits(unittest.TestCase):
     def open_standby(self, cluster, user="proxy1", channel=None, **fields):
         node = cluster.nodes[0]
-        channel = channel or self.enterContext(grpc.secure_channel(
-            node.endpoint, cluster.pki.credentials(user), [("grpc.use_local_subchannel_pool", 1)]))
+        channel = channel or self.enterContext(
+            grpc.secure_channel(node.endpoint, cluster.pki.credentials(user), [("grpc.use_local_subchannel_pool", 1)])
+        )
         request = messages("cluster").StandbyRequest(**{"primary_node": 2} | fields)
         call = channel.unary_stream("/lapse.v1.Cluster/Standby", type(request).SerializeToString)(request)
         self.addCleanup(call.cancel)
         return channel, call
 
     def wait_for_count(self, cluster, count):
-        eventually(f"{count} standby connections are open", lambda: cluster.nodes[0].metric("lapse_standby_connections") == count)
+        eventually(
+            f"{count} standby connections are open",
+            lambda: cluster.nodes[0].metric("lapse_standby_connections") == count,
+        )
 
     def test_invalid_requests_and_those_beyond_the_limit_are_rejected(self):
         cluster = self.enterContext(Cluster(nodes=1, settings={"limits-standby-connections": 2}))

@@ -38,7 +38,9 @@ class UnavailableNode(unittest.TestCase):
         """Returns the status code of a call, and asserts that the call did not hang."""
         began = time.monotonic()
         try:
-            getattr(cluster.stub("dev1", "Grants", node), method)(message("Grants", method)(**fields), timeout=CALL_TIMEOUT_S)
+            getattr(cluster.stub("dev1", "Grants", node), method)(
+                message("Grants", method)(**fields), timeout=CALL_TIMEOUT_S
+            )
             return grpc.StatusCode.OK
         except grpc.RpcError as error:
             return error.code()
@@ -53,8 +55,16 @@ class UnavailableNode(unittest.TestCase):
             deny(cluster, f"spiffe://{DOMAIN}/lapse/node/{lost.id}", others)
             # The first call is still waiting when the node detects the partition.
             eventually("reads are refused", lambda: self.answer(cluster, lost, "List") == grpc.StatusCode.UNAVAILABLE)
-            written = self.answer(cluster, lost, "Request", subject=principal("dev1"), resource="c/new", actions=["read"], justification="look",
-                                  duration_ms=60000)
+            written = self.answer(
+                cluster,
+                lost,
+                "Request",
+                subject=principal("dev1"),
+                resource="c/new",
+                actions=["read"],
+                justification="look",
+                duration_ms=60000,
+            )
             self.assertEqual(written, grpc.StatusCode.UNAVAILABLE)
             for grant in grants:
                 cluster.lapse("operator", "revoke", grant, *endpoints(lost, others[0]))
@@ -71,8 +81,18 @@ class UnavailableNode(unittest.TestCase):
             other = next(node for node in cluster.nodes if node is not frozen)
             frozen.pause()
             with concurrent.futures.ThreadPoolExecutor(4) as pool:
-                asked = [pool.submit(cluster.lapse, "operator", "list", "--timeout", "40s", "--endpoints", f"{frozen.endpoint},{other.endpoint}")
-                         for _ in range(4)]
+                asked = [
+                    pool.submit(
+                        cluster.lapse,
+                        "operator",
+                        "list",
+                        "--timeout",
+                        "40s",
+                        "--endpoints",
+                        f"{frozen.endpoint},{other.endpoint}",
+                    )
+                    for _ in range(4)
+                ]
                 for one in asked:
                     one.result()
             frozen.resume()
@@ -86,17 +106,28 @@ class UnavailableNode(unittest.TestCase):
             gone.kill()
             also_gone.kill()
             read = lambda *command: cluster.lapse("operator", *command, "--stale")
-            for command, word in ((["list"], grant), (["get", grant], "c/kept"), (["locks"], "subject:user:dev2"), (["cluster", "roles", "list"], "approver"),
-                                  (["cluster", "status"], "responder  node 2"), (["audit", "query", "--grant", grant], "APPROVED"), (["audit", "export"], grant)):
+            for command, word in (
+                (["list"], grant),
+                (["get", grant], "c/kept"),
+                (["locks"], "subject:user:dev2"),
+                (["cluster", "roles", "list"], "approver"),
+                (["cluster", "status"], "responder  node 2"),
+                (["audit", "query", "--grant", grant], "APPROVED"),
+                (["audit", "export"], grant),
+            ):
                 done = read(*command)
                 self.assertIn(word, done.stdout)
-                self.assertRegex(done.stderr, rf"^STALE: the local state of node 2, as of revision {revision} and 20\d\d-")
+                self.assertRegex(
+                    done.stderr, rf"^STALE: the local state of node 2, as of revision {revision} and 20\d\d-"
+                )
             self.assertIn("--stale", cluster.said("operator", "revoke", grant, "--stale", code=64))
             self.assertIn("ACTIVE", read("get", grant).stdout)
             # A stale read never allows access. A check requires a quorum, even if the caller accepts stale data.
             with refused(self, grpc.StatusCode.UNAVAILABLE):
                 check = message("Grants", "Check")(subject=principal("dev1"), resource="c/kept", action="read")
-                cluster.stub("proxy1", "Grants", last).Check(check, timeout=CALL_TIMEOUT_S, metadata=[("lapse-stale", "1")])
+                cluster.stub("proxy1", "Grants", last).Check(
+                    check, timeout=CALL_TIMEOUT_S, metadata=[("lapse-stale", "1")]
+                )
 
 
 if __name__ == "__main__":

@@ -26,7 +26,16 @@ class Load:
 
     def once(self):
         node = self.cluster.nodes[self.done % len(self.cluster.nodes)]
-        asked = self.cluster.grants("dev2", "Request", node, subject=principal("dev2"), resource="load/r", actions=["read"], justification="load", duration_ms=60000)
+        asked = self.cluster.grants(
+            "dev2",
+            "Request",
+            node,
+            subject=principal("dev2"),
+            resource="load/r",
+            actions=["read"],
+            justification="load",
+            duration_ms=60000,
+        )
         self.cluster.grants("dev2", "Cancel", node, grant_id=asked.grant.id, reason="load")
         self.done += 1
 
@@ -54,7 +63,9 @@ class Load:
 
 def note(cluster, node):
     """Sends the command that only the next release has."""
-    call = cluster.channel("operator", node).unary_unary("/lapse.v1.Cluster/Note", request_serializer=bytes, response_deserializer=bytes)
+    call = cluster.channel("operator", node).unary_unary(
+        "/lapse.v1.Cluster/Note", request_serializer=bytes, response_deserializer=bytes
+    )
     return call(b"", timeout=60)
 
 
@@ -143,7 +154,9 @@ class Upgrade(unittest.TestCase):
     def read_with_old_programs(self, seen):
         """A watcher and an auditor of the old release do not know the new event. They must still receive it, and the audit log must verify."""
         cluster, export, keys = self.cluster, self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
-        noted = next(message.event for message in seen if message.WhichOneof("kind") == "event" and message.event.type == NOTED)
+        noted = next(
+            message.event for message in seen if message.WhichOneof("kind") == "event" and message.event.type == NOTED
+        )
         keys.write_text(cluster.said("auditor", "audit", "keys"))
         export.write_text(cluster.said("auditor", "audit", "export"))
         self.assertIn(f'"revision":"{noted.revision}"', export.read_text().replace(" ", ""))

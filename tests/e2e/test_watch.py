@@ -69,8 +69,10 @@ class Subscriber:
     def allows(self, subject, resource):
         if any(covers(lock.target, subject) or covers(lock.target, resource) for lock in self.locks.values()):
             return False
-        return any(grant.state == messages("grant").ACTIVE and grant.subject == subject and covers(grant.resource, resource)
-                   for grant in self.grants.values())
+        return any(
+            grant.state == messages("grant").ACTIVE and grant.subject == subject and covers(grant.resource, resource)
+            for grant in self.grants.values()
+        )
 
 
 class Watch(unittest.TestCase):
@@ -109,8 +111,14 @@ class Watch(unittest.TestCase):
         cluster.grants("operator", "Revoke", grant_id=gone.id, reason="before the gap")
         for _ in range(80):  # Each iteration emits three events, which overflows the node's buffer of 200 events.
             cluster.request_active(resource="noise/x")
-        stream = cluster.watch("proxy1", cluster.nodes[2], epoch=cluster.status(cluster.nodes[2]).epoch, revision=old,
-                               scope={"resource": "keep/*"}, progress_ms=100)
+        stream = cluster.watch(
+            "proxy1",
+            cluster.nodes[2],
+            epoch=cluster.status(cluster.nodes[2]).epoch,
+            revision=old,
+            scope={"resource": "keep/*"},
+            progress_ms=100,
+        )
         kinds, snapshot = [], {}
         for item in stream:
             kind = item.WhichOneof("kind")
@@ -125,7 +133,10 @@ class Watch(unittest.TestCase):
         after = cluster.request_active(resource="keep/after")
         seen = []
         read_events(stream, after.revision, seen)
-        self.assertEqual([kind for _, grant, kind in seen if grant == after.id], [g.EVENT_REQUESTED, g.EVENT_APPROVED, g.EVENT_ACTIVATED])
+        self.assertEqual(
+            [kind for _, grant, kind in seen if grant == after.id],
+            [g.EVENT_REQUESTED, g.EVENT_APPROVED, g.EVENT_ACTIVATED],
+        )
         stream.cancel()
 
     def test_a_cursor_of_another_epoch_or_from_the_future_gets_resync(self):
@@ -192,15 +203,25 @@ class Watch(unittest.TestCase):
             self.assertIn("subject:user:dev3", [data.get("snapshot_lock", {}).get("name") for data in snapshot])
         command = "watch", "--resource", "shop/*", "--snapshot", "--limit", "0"
         self.assertRegex(cluster.said("proxy1", *command), "is LOCKED +subject:user:dev3  laptop stolen")
-        self.assertEqual(json.loads(cluster.said("proxy1", *command, "--output", "json").splitlines()[0])["snapshot_lock"]["target"], "user:dev3")
+        self.assertEqual(
+            json.loads(cluster.said("proxy1", *command, "--output", "json").splitlines()[0])["snapshot_lock"]["target"],
+            "user:dev3",
+        )
 
     def test_G7_progress_is_sent_while_events_flow(self):
         stream = open_watch(self.cluster, "proxy1", progress_ms=1000)
         self.addCleanup(stream.cancel)
         created = next(stream).created
         while True:
-            self.cluster.grants("dev1", "Request", subject=principal("dev1"), resource="busy/x", actions=["read"], justification="test",
-                                duration_ms=60_000)
+            self.cluster.grants(
+                "dev1",
+                "Request",
+                subject=principal("dev1"),
+                resource="busy/x",
+                actions=["read"],
+                justification="test",
+                duration_ms=60_000,
+            )
             item = next(stream)
             if item.HasField("progress"):
                 return
@@ -214,11 +235,15 @@ class Watch(unittest.TestCase):
             self.addCleanup(stream.cancel)
             self.assertTrue(next(stream).HasField("created"))
         for _ in range(20):
-            with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, f"{WATCHES_PER_CONNECTION} watches", "another connection"):
+            with refused(
+                self, grpc.StatusCode.RESOURCE_EXHAUSTED, f"{WATCHES_PER_CONNECTION} watches", "another connection"
+            ):
                 next(open_watch(cluster, "auditor"))
         cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)
         streams[0].cancel()
-        cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)  # When this call returns, the node has received the cancellation.
+        cluster.grants(
+            "auditor", "List", timeout=STREAM_TIMEOUT_S
+        )  # When this call returns, the node has received the cancellation.
         self.assertTrue(next(open_watch(cluster, "auditor")).HasField("created"))
 
     def test_a_requester_watches_only_their_own_grants_and_a_user_without_a_role_is_denied(self):
@@ -284,8 +309,14 @@ class NodeFailures(unittest.TestCase):
         def attempt():
             eventually("earlier watches are closed", lambda: node.metric("lapse_watchers") == 0)
             with contextlib.ExitStack() as stack, open(path, "w") as out:
-                process = stack.enter_context(subprocess.Popen([LAPSE, "watch", "--progress", "--output", "json"], stdout=out,
-                                                               stderr=subprocess.DEVNULL, env=self.cluster.environment("proxy1")))
+                process = stack.enter_context(
+                    subprocess.Popen(
+                        [LAPSE, "watch", "--progress", "--output", "json"],
+                        stdout=out,
+                        stderr=subprocess.DEVNULL,
+                        env=self.cluster.environment("proxy1"),
+                    )
+                )
                 stack.callback(process.kill)
                 eventually("the command watches", read)
                 return node.metric("lapse_watchers") == 1 and stack.pop_all()
@@ -343,7 +374,9 @@ class NodeFailures(unittest.TestCase):
         node.resume()
         with refused(self, grpc.StatusCode.UNAVAILABLE, "another node"):
             for item in stream:
-                self.assertLessEqual(item.progress.time_ms, revoked.time_ms + LAG_MS + 100, "a stale node sent progress")
+                self.assertLessEqual(
+                    item.progress.time_ms, revoked.time_ms + LAG_MS + 100, "a stale node sent progress"
+                )
 
     def test_G7_fresh_a_partitioned_follower_closes_its_watches_and_the_command_resumes(self):
         self.check_partition(is_leader=False)

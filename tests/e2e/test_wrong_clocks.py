@@ -21,8 +21,13 @@ class Machines(Cluster):
         self.clock = self.dir / "clock"
         self.clock.write_text("+0\n")
         for node in self.nodes:
-            node.place = ["env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME_TIMESTAMP_FILE={self.clock}", "FAKETIME_NO_CACHE=1",
-                          "FAKETIME_DONT_FAKE_MONOTONIC=1"]
+            node.place = [
+                "env",
+                f"LD_PRELOAD={FAKETIME}",
+                f"FAKETIME_TIMESTAMP_FILE={self.clock}",
+                "FAKETIME_NO_CACHE=1",
+                "FAKETIME_DONT_FAKE_MONOTONIC=1",
+            ]
 
     def reboot(self, wrong):
         """Restarts all nodes at once with the clock offset `wrong`. Deleting a node's `clock` file simulates a reboot."""
@@ -57,7 +62,9 @@ class WrongClocks(unittest.TestCase):
             revoked, kept = cluster.request_active(), cluster.request_active()
             cluster.reboot("-1d")
             self.assertTrue(cluster.status(cluster.nodes[0]).cluster_time.unverified)
-            self.assertRegex(cluster.lapse("operator", "cluster", "check", code=1).stdout, "FAILED +clock .* is unverified")
+            self.assertRegex(
+                cluster.lapse("operator", "cluster", "check", code=1).stdout, "FAILED +clock .* is unverified"
+            )
             self.assertEqual((cluster.check().allowed, cluster.check().verdict), (False, "LOCKED"))
             with self.assertRaises(grpc.RpcError) as suspended:
                 next(cluster.watch("proxy1", snapshot=True))
@@ -68,8 +75,13 @@ class WrongClocks(unittest.TestCase):
             with self.assertRaises(grpc.RpcError) as refused:
                 cluster.request_active()
             self.assertIn("cluster time is unverified", refused.exception.details())
-            eventually("the status explains why enforcement points deny all access",
-                       lambda: any("deny all access: cluster time is unverified" in warning for warning in cluster.status(cluster.nodes[0]).warnings))
+            eventually(
+                "the status explains why enforcement points deny all access",
+                lambda: any(
+                    "deny all access: cluster time is unverified" in warning
+                    for warning in cluster.status(cluster.nodes[0]).warnings
+                ),
+            )
 
             cluster.clock.write_text("+0\n")
             eventually("the active grant allows access again", lambda: cluster.check().allowed)

@@ -28,11 +28,14 @@ def frame(kind, flags=0, stream=0, payload=b""):
 
 
 def settings(**windows):
-    return frame(SETTINGS, payload=b"".join(struct.pack(">HI", key, value) for key, value in windows.get("entries", ())))
+    return frame(
+        SETTINGS, payload=b"".join(struct.pack(">HI", key, value) for key, value in windows.get("entries", ()))
+    )
 
 
 def literal(name, value, indexed=False):
     """Encodes one header field without compression."""
+
     def string(text):
         raw = text if isinstance(text, bytes) else text.encode()
         if len(raw) < 127:
@@ -41,12 +44,19 @@ def literal(name, value, indexed=False):
         while n >= 128:
             rest, n = rest + bytes([n % 128 + 128]), n // 128
         return b"\x7f" + rest + bytes([n]) + raw
+
     return (b"\x40" if indexed else b"\x00") + string(name) + string(value)
 
 
 def call_headers(method):
-    fields = [(":method", "POST"), (":scheme", "https"), (":path", f"/lapse.v1.{method}"), (":authority", "lapse"),
-              ("content-type", "application/grpc"), ("te", "trailers")]
+    fields = [
+        (":method", "POST"),
+        (":scheme", "https"),
+        (":path", f"/lapse.v1.{method}"),
+        (":authority", "lapse"),
+        ("content-type", "application/grpc"),
+        ("te", "trailers"),
+    ]
     return b"".join(literal(*field) for field in fields)
 
 
@@ -80,8 +90,10 @@ class Raw:
 
     def open(self, method, message, end=True):
         stream, self.next_stream = self.next_stream, self.next_stream + 2
-        self.send(frame(HEADERS, END_HEADERS, stream, call_headers(method)) +
-                  frame(DATA, END_STREAM if end else 0, stream, grpc_message(message)))
+        self.send(
+            frame(HEADERS, END_HEADERS, stream, call_headers(method))
+            + frame(DATA, END_STREAM if end else 0, stream, grpc_message(message))
+        )
         return stream
 
     def drain(self, until_closed=True):
@@ -160,10 +172,20 @@ class NormalUser(threading.Thread):
     def work(self):
         m = messages("grants")
         me = principal("dev1")
-        asked = self.timed(self.stub["dev1"].Request, m.RequestRequest(
-            request_id=str(uuid.uuid4()), subject=me, resource="normal/work", actions=["read"], justification="real work",
-            duration_ms=600_000))
-        self.timed(self.stub["oncall"].Approve, m.DecisionRequest(request_id=str(uuid.uuid4()), grant_id=asked.grant.id))
+        asked = self.timed(
+            self.stub["dev1"].Request,
+            m.RequestRequest(
+                request_id=str(uuid.uuid4()),
+                subject=me,
+                resource="normal/work",
+                actions=["read"],
+                justification="real work",
+                duration_ms=600_000,
+            ),
+        )
+        self.timed(
+            self.stub["oncall"].Approve, m.DecisionRequest(request_id=str(uuid.uuid4()), grant_id=asked.grant.id)
+        )
         checked = self.timed(self.stub["dev1"].Check, m.CheckRequest(subject=me, resource="normal/work", action="read"))
         assert checked.allowed, checked.verdict
         self.grants.append(asked.grant.id)

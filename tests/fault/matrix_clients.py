@@ -58,7 +58,14 @@ class Client:
     def start_lapse(self, user, *args):
         environment = self.cluster.environment(user) | empty_cache()
         with self.machine.place.entered():
-            return subprocess.Popen([LAPSE, *args], env=environment, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+            return subprocess.Popen(
+                [LAPSE, *args],
+                env=environment,
+                text=True,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+            )
 
 
 def assert_succeeds(process):
@@ -70,6 +77,7 @@ def assert_succeeds(process):
 
 # --- Commands
 
+
 class NewCommand(Client):
     """`lapse revoke` starts during the fault and tries the failed node first."""
 
@@ -80,7 +88,11 @@ class NewCommand(Client):
         self.grant = fault.grant()
 
     def check(self, fault):
-        assert_succeeds(self.machine.unpin_after_attempt(lambda: self.start_lapse("oncall", "revoke", self.grant, "--reason", "test")))
+        assert_succeeds(
+            self.machine.unpin_after_attempt(
+                lambda: self.start_lapse("oncall", "revoke", self.grant, "--reason", "test")
+            )
+        )
         assert fault.state_of(self.grant) == "REVOKED"
         return "continues"
 
@@ -93,8 +105,22 @@ class RunningCommand(Client):
     def prepare(self, fault):
         resource = f"requests/{fault.number}"
         pending = {"resource": resource, "states": ["PENDING"]}
-        self.process = self.start_lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", "1h", "--reason", "test", "--wait")
-        self.grant = eventually("the request is pending", lambda: fault.call("oncall", "List", filter=pending).grants)[0].id
+        self.process = self.start_lapse(
+            "dev1",
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "read",
+            "--duration",
+            "1h",
+            "--reason",
+            "test",
+            "--wait",
+        )
+        self.grant = eventually("the request is pending", lambda: fault.call("oncall", "List", filter=pending).grants)[
+            0
+        ].id
 
     def is_using(self, fault):
         return self.machine.connected_nodes() == [fault.node]
@@ -124,11 +150,16 @@ class IsolatedCommand(Client):
             assert "REVOKED" in assert_succeeds(process)
             return "continues"
         output, errors = process.communicate()
-        assert (process.returncode, output) == (EXIT_UNAVAILABLE, "") and "no response within 2000 ms" in errors, (process.returncode, output, errors)
+        assert (process.returncode, output) == (EXIT_UNAVAILABLE, "") and "no response within 2000 ms" in errors, (
+            process.returncode,
+            output,
+            errors,
+        )
         return "exit code 4"
 
 
 # --- Logins
+
 
 class Login(Client):
     """A user has only ever logged in at the node that fails, and runs `lapse login` with the address of that node again."""
@@ -151,12 +182,15 @@ class Login(Client):
 
     def check(self, fault):
         self.machine.unpin()
-        self.certificate, = self.person.home.glob("lapse/login-*/certificate.pem")
+        (self.certificate,) = self.person.home.glob("lapse/login-*/certificate.pem")
         self.certificate.unlink()  # A missing certificate counts as expired.
         self.person.machine = empty_cache()
         with self.machine.place.entered():
             self.obtain_certificate(fault)
-            assert self.person.lapse("whoami", "--output", "id", "--timeout", f"{WAIT_TIMEOUT_S}s").strip() == f"user:{self.person.name}"
+            assert (
+                self.person.lapse("whoami", "--output", "id", "--timeout", f"{WAIT_TIMEOUT_S}s").strip()
+                == f"user:{self.person.name}"
+            )
         return "continues"
 
 
@@ -168,6 +202,7 @@ class Renewal(Login):
 
 
 # --- Subscribers
+
 
 class Subscriber(Client):
     """Follows all events through all faults. `follow` receives the messages of Grants.Watch in their JSON form."""
@@ -183,7 +218,9 @@ class Subscriber(Client):
 
     def has_received(self, kind, grant):
         assert not self.reader.done(), f"the stream is closed: {self.reader.exception()}"
-        return any(event["type"] == f"EVENT_{kind}" and event.get("grant", {}).get("id") == grant for event in self.events)
+        return any(
+            event["type"] == f"EVENT_{kind}" and event.get("grant", {}).get("id") == grant for event in self.events
+        )
 
     def prepare(self, fault):
         self.grant = fault.grant()
@@ -195,9 +232,14 @@ class Subscriber(Client):
         self.machine.unpin()
         self.revoke(fault, self.grant)
         granted = fault.grant()
-        eventually("the events arrive", lambda: self.has_received("REVOKED", self.grant) and self.has_received("APPROVED", granted))
+        eventually(
+            "the events arrive",
+            lambda: self.has_received("REVOKED", self.grant) and self.has_received("APPROVED", granted),
+        )
         revisions = [int(event["revision"]) for event in self.events]
-        assert revisions == list(range(revisions[0], revisions[-1] + 1)), f"G7: an event is missing or repeated: {revisions}"
+        assert revisions == list(
+            range(revisions[0], revisions[-1] + 1)
+        ), f"G7: an event is missing or repeated: {revisions}"
         return "continues"
 
     def revoke(self, fault, grant):
@@ -219,8 +261,15 @@ class AuditFollower(Subscriber):
 
     def __init__(self, deployment):
         super().__init__(deployment)
-        lines = map(json.loads, self.start_lapse("auditor", "audit", "query", "--follow", "--from-revision", "2", "--output", "json").stdout)
-        self.reader = in_background(self.follow, ({"event": line["record"]["readable"]} for line in lines if "record" in line))
+        lines = map(
+            json.loads,
+            self.start_lapse(
+                "auditor", "audit", "query", "--follow", "--from-revision", "2", "--output", "json"
+            ).stdout,
+        )
+        self.reader = in_background(
+            self.follow, ({"event": line["record"]["readable"]} for line in lines if "record" in line)
+        )
 
 
 class WebConsole(Subscriber):
@@ -244,6 +293,7 @@ class WebConsole(Subscriber):
 
 # --- Enforcement points
 
+
 class EnforcementPoint(Client):
     """Has two sessions when the fault begins. One must survive all faults. The other is revoked, and then opened again under a new grant."""
 
@@ -257,7 +307,9 @@ class EnforcementPoint(Client):
         """Creates a grant, and opens a session under it."""
         access.grant = fault.grant(subject=f"user:{access.user}", resource=access.resource, actions=[access.action])
         if access.needs_token:
-            access.token = self.cluster.lapse("dev1", "token", access.grant, "--endpoints", fault.healthy.address).stdout.strip()
+            access.token = self.cluster.lapse(
+                "dev1", "token", access.grant, "--endpoints", fault.healthy.address
+            ).stdout.strip()
         eventually(f"a session of {access} is admitted", access.attempt, pause_s=0.2)
 
     def prepare(self, fault):
@@ -283,6 +335,7 @@ class EnforcementPoint(Client):
 
 # --- Other clients
 
+
 class Probe(Client):
     """`lapse probe` connects again for each test. It starts during the fault, and must complete a test without a false alarm."""
 
@@ -292,8 +345,16 @@ class Probe(Client):
         super().__init__(deployment)
         deployment.sql("CREATE ROLE probe LOGIN")
         # The target is a Unix socket, so the probe's only TCP connections are to nodes.
-        target = {"kind": "postgresql", "resource": "db/prod/stock", "action": "read", "server": deployment.server.conninfo("probe", "stock"),
-                  "bound": "no", "access-ms": 600_000, "timeout-ms": 60_000, "pause-ms": 200}
+        target = {
+            "kind": "postgresql",
+            "resource": "db/prod/stock",
+            "action": "read",
+            "server": deployment.server.conninfo("probe", "stock"),
+            "bound": "no",
+            "access-ms": 600_000,
+            "timeout-ms": 60_000,
+            "pause-ms": 200,
+        }
         self.prober = Prober(self.cluster, {"stock": target}, interval_s=600)
 
     def start(self):
@@ -303,8 +364,14 @@ class Probe(Client):
 
     def has_passed(self):
         """Waits for the result of the first test, and stops the probe. Returns False if the result is unknown, and fails on an alarm."""
+
         def results():
-            return [line for line in self.prober.lines("debug", "warn", "error") if line["message"].startswith(("probe passed", "probe failed", "probe inconclusive"))]
+            return [
+                line
+                for line in self.prober.lines("debug", "warn", "error")
+                if line["message"].startswith(("probe passed", "probe failed", "probe inconclusive"))
+            ]
+
         result = eventually("the probe completes a test", results, pause_s=0.1)[0]
         self.prober.stop(signal.SIGKILL)
         assert result["level"] != "error", f"false alarm: {result}"
@@ -346,14 +413,20 @@ class Scim(Client):
         name = f"leaver{fault.number}"
         self.deployment.log_in(Person(self.cluster, name), fault.node)
         self.grant = fault.grant(subject=f"user:{name}")
-        self.writer, self.reader, self.retrier = self.connect(fault.node), self.connect(fault.node), self.connect(fault.healthy)
+        self.writer, self.reader, self.retrier = (
+            self.connect(fault.node),
+            self.connect(fault.node),
+            self.connect(fault.healthy),
+        )
         self.user = self.run_at(fault.node, self.writer.create, name)
 
     def send_to_failed_node(self, fault, sender, function, *args):
         """Returns a description of the error."""
         if fault.kind == "frozen":
             sender.connection.sock.settimeout(self.FROZEN_TIMEOUT_S)
-            sender.connect = lambda: http.client.HTTPSConnection("localhost", sender.port, timeout=self.FROZEN_TIMEOUT_S, context=sender.tls)
+            sender.connect = lambda: http.client.HTTPSConnection(
+                "localhost", sender.port, timeout=self.FROZEN_TIMEOUT_S, context=sender.tls
+            )
         try:
             response = self.run_at(fault.node, function, *args)
         except ConnectionError:
@@ -372,10 +445,19 @@ class Scim(Client):
         write = in_background(self.send_to_failed_node, fault, self.writer, self.writer.set_active, self.user, False)
         response = self.run_at(fault.healthy, self.retrier.set_active, self.user, False)
         assert response.status == 200, response
-        errors = {self.send_to_failed_node(fault, self.reader, self.reader.send, "GET", f"/Users/{self.user}"), write.result()}
+        errors = {
+            self.send_to_failed_node(fault, self.reader, self.reader.send, "GET", f"/Users/{self.user}"),
+            write.result(),
+        }
         assert errors == {{"killed": "refused", "frozen": "timeout", "partitioned": "503"}[fault.kind]}, errors
-        assert fault.kind != "partitioned" or fault.node.http("/readyz")[0] == 503, "a load balancer would continue to use the node"
-        eventually("the receipt is complete", lambda: self.run_at(fault.healthy, self.retrier.receipts, response)["access"] == "ended", pause_s=0.1)
+        assert (
+            fault.kind != "partitioned" or fault.node.http("/readyz")[0] == 503
+        ), "a load balancer would continue to use the node"
+        eventually(
+            "the receipt is complete",
+            lambda: self.run_at(fault.healthy, self.retrier.receipts, response)["access"] == "ended",
+            pause_s=0.1,
+        )
         assert fault.state_of(self.grant) == "REVOKED"
         return f"{errors.pop()}, retry"
 
@@ -418,7 +500,9 @@ class Webhook(Client):
         self.is_open.set()
         if fault.is_node_back:
             fault.wait_ready()
-            eventually("the restarted node, which has never resolved the receiver's name, is the leader", fault.ensure_role)
+            eventually(
+                "the restarted node, which has never resolved the receiver's name, is the leader", fault.ensure_role
+            )
         fault.call("oncall", "Revoke", grant_id=self.grant, reason="test")
         eventually("the receiver accepts both revocations", lambda: {fault.marker, self.grant} <= self.accepted)
         return "continues"
@@ -427,7 +511,17 @@ class Webhook(Client):
 def start_clients(deployment):
     for user in SESSION_USERS:  # A user's grants become usable only after the user's first login.
         deployment.log_in(Person(deployment.cluster, user), deployment.cluster.nodes[0])
-    points = {"agent": deployment.agents[0], "proxy": deployment.proxy, "provisioner": deployment.provisioner, "MCP gateway": deployment.gateway}
-    return [*(kind(deployment) for kind in (NewCommand, RunningCommand, IsolatedCommand, Login, Renewal, Watch, AuditFollower, WebConsole)),
-            *(EnforcementPoint(deployment, name, point) for name, point in points.items()),
-            *(kind(deployment) for kind in (Probe, Scim, Webhook))]
+    points = {
+        "agent": deployment.agents[0],
+        "proxy": deployment.proxy,
+        "provisioner": deployment.provisioner,
+        "MCP gateway": deployment.gateway,
+    }
+    return [
+        *(
+            kind(deployment)
+            for kind in (NewCommand, RunningCommand, IsolatedCommand, Login, Renewal, Watch, AuditFollower, WebConsole)
+        ),
+        *(EnforcementPoint(deployment, name, point) for name, point in points.items()),
+        *(kind(deployment) for kind in (Probe, Scim, Webhook)),
+    ]

@@ -38,11 +38,20 @@ class NamedNode(Node):
 
 class NamedCluster(ScimCluster):
     def __init__(self, places):
-        super().__init__(3, places=places, settings=LONG_LEASES | {
-            "listen-client": lambda node: node.address,
-            "listen-login": lambda node: f"{node.host}:{self.login_ports[node.id - 1]}",
-            "webhooks-file": lambda node: self.dir / f"webhooks{node.id}.conf"})
-        self.nodes = [NamedNode(self, node.id, (node.client_port, node.peer_port, node.http_port), node.host, node.place) for node in self.nodes]
+        super().__init__(
+            3,
+            places=places,
+            settings=LONG_LEASES
+            | {
+                "listen-client": lambda node: node.address,
+                "listen-login": lambda node: f"{node.host}:{self.login_ports[node.id - 1]}",
+                "webhooks-file": lambda node: self.dir / f"webhooks{node.id}.conf",
+            },
+        )
+        self.nodes = [
+            NamedNode(self, node.id, (node.client_port, node.peer_port, node.http_port), node.host, node.place)
+            for node in self.nodes
+        ]
 
     @property
     def members(self):
@@ -68,7 +77,8 @@ class NamedCluster(ScimCluster):
         server.handle_error = lambda *_: None  # A killed node resets its connection.
         for node in self.nodes:
             (self.dir / f"webhooks{node.id}.conf").write_text(
-                f"[tickets]\nurl = https://{RECEIVER_NAME}:{server.server_port}/{node.id}\nca-file = {ca}\nevents = REVOKED\ntimeout = 60s\n")
+                f"[tickets]\nurl = https://{RECEIVER_NAME}:{server.server_port}/{node.id}\nca-file = {ca}\nevents = REVOKED\ntimeout = 60s\n"
+            )
 
     def channel(self, user, node):
         """The test's own calls use addresses, so that slow DNS does not affect them."""
@@ -102,13 +112,23 @@ class MatrixDeployment(Deployment):
     def log_in(self, person, node):
         """Runs `lapse login` with the address of one node."""
         with self.login_lock:
-            self.issuer.people[person.name], self.issuer.person = {"preferred_username": person.name, "groups": ["staff"]}, person.name
-            person.lapse("login", f"{node.name}:{self.cluster.login_ports[node.id - 1]}", "--trust", self.cluster.pki.dir / "ca.pem")
+            self.issuer.people[person.name], self.issuer.person = {
+                "preferred_username": person.name,
+                "groups": ["staff"],
+            }, person.name
+            person.lapse(
+                "login",
+                f"{node.name}:{self.cluster.login_ports[node.id - 1]}",
+                "--trust",
+                self.cluster.pki.dir / "ca.pem",
+            )
 
     def serve_issuer(self, place):
         """Makes the OpenID provider reachable on the loopback interface of a namespace, because Lapse accepts plain HTTP only there."""
         with place.entered():
-            server = http.server.ThreadingHTTPServer(self.issuer.server.server_address, self.issuer.server.RequestHandlerClass)
+            server = http.server.ThreadingHTTPServer(
+                self.issuer.server.server_address, self.issuer.server.RequestHandlerClass
+            )
         threading.Thread(target=server.serve_forever, daemon=True).start()
 
 
@@ -128,11 +148,19 @@ class Machine:
         self.change_routes("delete")
 
     def change_routes(self, verb):
-        run(*self.place.command, "ip", "-batch", "-", input="".join(f"route {verb} unreachable {host}\n" for host in self.unreachable))
+        run(
+            *self.place.command,
+            "ip",
+            "-batch",
+            "-",
+            input="".join(f"route {verb} unreachable {host}\n" for host in self.unreachable),
+        )
 
     def connected_nodes(self):
         """Returns the nodes to which the kernel lists an established connection."""
-        peers = run(*self.place.command, "ss", "--no-header", "--numeric", "--tcp", "state", "established").stdout.split()
+        peers = run(
+            *self.place.command, "ss", "--no-header", "--numeric", "--tcp", "state", "established"
+        ).stdout.split()
         return [node for node in self.nodes if node.address in peers]
 
     def count_connection_attempts(self):

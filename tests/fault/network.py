@@ -21,7 +21,10 @@ def enter():
     if os.environ.get("LAPSE_IN_NAMESPACE"):
         return
     for unshare in (["unshare", "--net"], ["unshare", "--map-root-user", "--net"]):
-        if subprocess.run([*unshare, "ip", "link", "add", "br0", "type", "bridge"], capture_output=True).returncode == 0:
+        if (
+            subprocess.run([*unshare, "ip", "link", "add", "br0", "type", "bridge"], capture_output=True).returncode
+            == 0
+        ):
             os.execvpe(unshare[0], [*unshare, sys.executable, *sys.argv], {**os.environ, "LAPSE_IN_NAMESPACE": "1"})
     print("skipped: network namespaces need root, or unprivileged user namespaces")
     sys.exit(SKIPPED)

@@ -35,8 +35,17 @@ def enter():
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         return
     for unshare in (["unshare", "--mount", "--net"], ["unshare", "--map-root-user", "--mount", "--net"]):
-        if subprocess.run([*unshare, "mount", "--bind", "/dev/null", "/etc/resolv.conf"], capture_output=True).returncode == 0:
-            os.execvpe(unshare[0], [*unshare, sys.executable, *sys.argv], {**os.environ, "LAPSE_IN_NAMESPACE": "1", "LAPSE_IN_MOUNT_NAMESPACE": "1"})
+        if (
+            subprocess.run(
+                [*unshare, "mount", "--bind", "/dev/null", "/etc/resolv.conf"], capture_output=True
+            ).returncode
+            == 0
+        ):
+            os.execvpe(
+                unshare[0],
+                [*unshare, sys.executable, *sys.argv],
+                {**os.environ, "LAPSE_IN_NAMESPACE": "1", "LAPSE_IN_MOUNT_NAMESPACE": "1"},
+            )
     print("skipped: mount and network namespaces need root, or unprivileged user namespaces")
     sys.exit(SKIPPED)
 
@@ -45,9 +54,9 @@ def parse_question(query):
     """Returns the name, the record type and the encoded question of a query."""
     labels, offset = [], HEADER_SIZE
     while length := query[offset]:
-        labels.append(query[offset + 1:offset + 1 + length].decode())
+        labels.append(query[offset + 1 : offset + 1 + length].decode())
         offset += 1 + length
-    return ".".join(labels).lower(), struct.unpack_from(">H", query, offset + 1)[0], query[HEADER_SIZE:offset + 5]
+    return ".".join(labels).lower(), struct.unpack_from(">H", query, offset + 1)[0], query[HEADER_SIZE : offset + 5]
 
 
 class NameServer:
@@ -69,7 +78,10 @@ class NameServer:
         assert os.environ.get("LAPSE_IN_MOUNT_NAMESPACE"), "call slow_dns.enter() first"
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind((self.address, 53))
-        self.files = {"/etc/resolv.conf": f"nameserver {self.address}\noptions {RESOLVER_OPTIONS}\n", "/etc/nsswitch.conf": "hosts: files dns\n"}
+        self.files = {
+            "/etc/resolv.conf": f"nameserver {self.address}\noptions {RESOLVER_OPTIONS}\n",
+            "/etc/nsswitch.conf": "hosts: files dns\n",
+        }
         for path, content in self.files.items():
             with tempfile.NamedTemporaryFile("w", prefix="lapse-dns-") as file:
                 file.write(content)
@@ -106,6 +118,9 @@ class NameServer:
         code = SERVER_FAILURE if self.is_failing else NO_ERROR if name in self.zone else NO_SUCH_NAME
         addresses = [ipaddress.ip_address(address) for address in self.zone.get(name, ())] if code == NO_ERROR else []
         # Each record refers to the name in the question, has class IN and a TTL of 0.
-        records = [struct.pack(">HHHIH", 0xC000 | HEADER_SIZE, record_type, 1, 0, len(address.packed)) + address.packed
-                   for address in addresses if TYPE_OF_IP_VERSION[address.version] == record_type]
+        records = [
+            struct.pack(">HHHIH", 0xC000 | HEADER_SIZE, record_type, 1, 0, len(address.packed)) + address.packed
+            for address in addresses
+            if TYPE_OF_IP_VERSION[address.version] == record_type
+        ]
         return query[:2] + struct.pack(">HHHHH", 0x8580 | code, 1, len(records), 0, 0) + question + b"".join(records)

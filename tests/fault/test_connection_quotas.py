@@ -60,7 +60,9 @@ class ConnectionQuotas(unittest.TestCase):
         took = self.assert_others_can_connect(node, "after-guests")
         began = time.monotonic()
         eventually("all connections are closed", lambda: not any(is_open(raw) for raw in raws))
-        print(f"{len(raws)} idle connections without a role: other clients connected within {took:.2f} s, all were gone {time.monotonic() - began:.0f} s later")
+        print(
+            f"{len(raws)} idle connections without a role: other clients connected within {took:.2f} s, all were gone {time.monotonic() - began:.0f} s later"
+        )
         for raw in raws:
             raw.close()
 
@@ -77,7 +79,9 @@ class ConnectionQuotas(unittest.TestCase):
 
     def test_removing_a_role_closes_idle_connections(self):
         node = self.cluster.leader()
-        set_roles = lambda roles: self.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("guest1"), "roles": roles})  # noqa: E731
+        set_roles = lambda roles: self.cluster.call(
+            "operator", "Cluster", "SetRoles", binding={"member": principal("guest1"), "roles": roles}
+        )  # noqa: E731
         set_roles(["requester"])
         raw = Raw(self.cluster, "guest1", node)
         time.sleep(12)

@@ -48,7 +48,11 @@ class NamedCluster(Cluster):
         return ",".join(f"{node.id}={name_of(node)}:{node.peer_port}" for node in self.nodes)
 
     def environment(self, user):
-        return {**super().environment(user), "LAPSE_ENDPOINTS": self.endpoints, "XDG_CACHE_HOME": str(self.dir / "cache")}
+        return {
+            **super().environment(user),
+            "LAPSE_ENDPOINTS": self.endpoints,
+            "XDG_CACHE_HOME": str(self.dir / "cache"),
+        }
 
     def list_grants(self):
         return self.lapse("operator", "list", timeout=EXIT_TIMEOUT_S)
@@ -66,16 +70,21 @@ class Members(unittest.TestCase):
         self.cluster = self.enterContext(cluster)
 
     def wait_cached(self, node, other):
-        eventually("the node has saved its peer's address", lambda: read_cache(node.dir / "dns-cache").get(name_of(other)) == [other.host])
+        eventually(
+            "the node has saved its peer's address",
+            lambda: read_cache(node.dir / "dns-cache").get(name_of(other)) == [other.host],
+        )
 
     def create_agent(self):
         """Returns the agent, and a function that returns whether the agent holds a lease."""
         certificate, key, ca = self.cluster.pki.files("proxy1")
         http_port, metrics_port = free_ports(2)
         config = self.cluster.dir / "agent.conf"
-        config.write_text(f"[cluster]\nendpoints = {self.cluster.endpoints}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
-                          f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{http_port}\nproxy = nginx\n"
-                          f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[map all]\nsubject = user:${{header:X-Forwarded-User}}\nresource = web/all\naction = read\n")
+        config.write_text(
+            f"[cluster]\nendpoints = {self.cluster.endpoints}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
+            f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{http_port}\nproxy = nginx\n"
+            f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[map all]\nsubject = user:${{header:X-Forwarded-User}}\nresource = web/all\naction = read\n"
+        )
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config)
         self.addCleanup(agent.stop, signal.SIGKILL)
         return agent, lambda: fetch(metrics_port, "/readyz")[0] == 200
@@ -84,8 +93,13 @@ class Members(unittest.TestCase):
         cluster = self.cluster
         agent, is_deciding = self.create_agent()
         agent.start()
-        eventually("the agent has saved all endpoints", lambda: read_cache(cluster.dir / "agent/dns-cache") == cluster.zone)
-        eventually("the command has saved all endpoints", lambda: cluster.list_grants() and read_cache(cluster.command_cache) == cluster.zone)
+        eventually(
+            "the agent has saved all endpoints", lambda: read_cache(cluster.dir / "agent/dns-cache") == cluster.zone
+        )
+        eventually(
+            "the command has saved all endpoints",
+            lambda: cluster.list_grants() and read_cache(cluster.command_cache) == cluster.zone,
+        )
         for node in cluster.nodes:
             for other in set(cluster.nodes) - {node}:
                 self.wait_cached(node, other)
@@ -173,26 +187,52 @@ class OtherServers(unittest.TestCase):
     def test_a_webhook_is_delivered_although_a_lookup_exceeds_its_timeout(self):
         cluster = Cluster(nodes=1)
         certificate, key, config = (cluster.dir / name for name in ("receiver.pem", "receiver.key", "webhooks.conf"))
-        run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=receiver", "-addext", f"subjectAltName=DNS:{SERVER}",
-            "-out", certificate, "-keyout", key)
+        run(
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ed25519",
+            "-nodes",
+            "-subj",
+            "/CN=receiver",
+            "-addext",
+            f"subjectAltName=DNS:{SERVER}",
+            "-out",
+            certificate,
+            "-keyout",
+            key,
+        )
         receiver = HttpServer(self, certificate, key)
-        config.write_text(f"[chat]\nurl = https://{SERVER}:{receiver.server_port}/\nca-file = {certificate}\ntimeout = 2s\nevents = APPROVED\n")
+        config.write_text(
+            f"[chat]\nurl = https://{SERVER}:{receiver.server_port}/\nca-file = {certificate}\ntimeout = 2s\nevents = APPROVED\n"
+        )
         cluster.settings["webhooks-file"] = config
         self.dns.delay_s = SLOW_S
         with cluster:
             eventually("the webhook is in place", lambda: cluster.leader().metric("lapse_webhooks") == 1)
             grant = cluster.request_active()
-            eventually("the event is delivered", lambda: any(event["subject"] == grant.id for event in receiver.requests))
+            eventually(
+                "the event is delivered", lambda: any(event["subject"] == grant.id for event in receiver.requests)
+            )
 
     def test_a_tool_call_succeeds_although_a_lookup_exceeds_the_connect_timeout(self):
         server = HttpServer(self)
         self.dns.delay_s = 6
-        with Cluster(nodes=1, settings=LONG_LEASES) as cluster, Gateway(cluster, "tools", f"http://{SERVER}:{server.server_port}/mcp") as gateway:
+        with Cluster(nodes=1, settings=LONG_LEASES) as cluster, Gateway(
+            cluster, "tools", f"http://{SERVER}:{server.server_port}/mcp"
+        ) as gateway:
             agent = Raw(gateway, gateway.token()[1])
-            eventually("the server's result arrives", lambda: agent.new("tools/call", name="echo", arguments={}).result == RESULT)
+            eventually(
+                "the server's result arrives",
+                lambda: agent.new("tools/call", name="echo", arguments={}).result == RESULT,
+            )
 
     @unittest.skipUnless(programs(), "there is no PostgreSQL server: install postgresql")
-    @unittest.skipIf(pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1", "PostgreSQL needs a second user: run the test as root")
+    @unittest.skipIf(
+        pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1",
+        "PostgreSQL needs a second user: run the test as root",
+    )
     def test_the_proxy_opens_and_terminates_sessions_while_dns_is_silent(self):
         self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
         self.server = self.enterContext(test_proxy.Postgres())

@@ -17,11 +17,20 @@ FLOOD = 20000
 BATCH = 200
 # A request with the largest fields, in bytes: 16 labels (key 63, value 255), 16 actions (32), the resource (256) and the justification (1024).
 LARGEST = dict(
-    actions=[f"a{i:02}".ljust(32, "x") for i in range(16)], resource="max/" + "r" * 252, justification="j" * 1024, ticket="t" * 128,
-    task="k" * 128, labels=[{"key": f"k{i:02}".ljust(63, "k"), "value": "v" * 255} for i in range(16)], duration_ms=3_600_000,
+    actions=[f"a{i:02}".ljust(32, "x") for i in range(16)],
+    resource="max/" + "r" * 252,
+    justification="j" * 1024,
+    ticket="t" * 128,
+    task="k" * 128,
+    labels=[{"key": f"k{i:02}".ljust(63, "k"), "value": "v" * 255} for i in range(16)],
+    duration_ms=3_600_000,
     max_uses=1_000_000_000,
-    binding={"spiffe_id": "spiffe://example.org/" + "b" * 235, "certificate_sha256": b"c" * 32,
-             "networks": ["1111:2222:3333:4444:5555:6666:7777:%d00/120" % i for i in range(1, 9)]})
+    binding={
+        "spiffe_id": "spiffe://example.org/" + "b" * 235,
+        "certificate_sha256": b"c" * 32,
+        "networks": ["1111:2222:3333:4444:5555:6666:7777:%d00/120" % i for i in range(1, 9)],
+    },
+)
 
 
 def streams(i, n, each):
@@ -43,19 +52,26 @@ def floods():
         "DATA of nothing but padding": lambda i, n: first(i, open_()) + frame(h.DATA, 8, 1, b"\0") * n,
         "CONTINUATION": lambda i, n: first(i, open_(0)) + frame(h.CONTINUATION, 0, 1) * n,
         "rapid reset": lambda i, n: streams(
-            i, n, lambda s: frame(h.HEADERS, h.END_HEADERS, s, check) + frame(h.RST_STREAM, 0, s, b"\0\0\0\x08")),
+            i, n, lambda s: frame(h.HEADERS, h.END_HEADERS, s, check) + frame(h.RST_STREAM, 0, s, b"\0\0\0\x08")
+        ),
         "streams without end": lambda i, n: streams(i, n, lambda s: frame(h.HEADERS, h.END_HEADERS, s, check)),
-        "HPACK bomb": lambda i, n: frame(h.HEADERS, h.END_HEADERS, 2 * i + 1,
-                                         check + h.literal("x-a", "b" * 3000, indexed=True) + b"\xbe" * 4000),
+        "HPACK bomb": lambda i, n: frame(
+            h.HEADERS, h.END_HEADERS, 2 * i + 1, check + h.literal("x-a", "b" * 3000, indexed=True) + b"\xbe" * 4000
+        ),
         "malformed messages": lambda i, n: streams(
-            i, n, lambda s: frame(h.HEADERS, h.END_HEADERS, s, check) + frame(h.DATA, h.END_STREAM, s, b"\0\0\0\0\2\xff\xff")),
+            i,
+            n,
+            lambda s: frame(h.HEADERS, h.END_HEADERS, s, check) + frame(h.DATA, h.END_STREAM, s, b"\0\0\0\0\2\xff\xff"),
+        ),
     }
 
 
 class Floods(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(settings={"limits-event-buffer-size": 2000, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
+        cls.cluster = Cluster(
+            settings={"limits-event-buffer-size": 2000, **({"limits-edge-threads": cls.edges} if cls.edges else {})}
+        )
         cls.cluster.__enter__()
         cls.node = cls.cluster.leader()
 
@@ -65,7 +81,7 @@ class Floods(unittest.TestCase):
         logs = "".join(node.log() for node in cls.cluster.nodes)
         cls.cluster.__exit__(None, None, None)
         for sign in ("Sanitizer", "runtime error"):
-            assert sign not in logs, logs[logs.index(sign):][:6000]
+            assert sign not in logs, logs[logs.index(sign) :][:6000]
         assert codes == [0, 0, 0], f"{codes}\n{logs[-4000:]}"
 
     edges = None
@@ -75,8 +91,9 @@ class Floods(unittest.TestCase):
         for _ in range(n):
             if len(calls) == in_flight:
                 grants.append(calls.pop(0).result().grant)
-            request = messages("grants").RequestRequest(request_id=f"{uuid.uuid4()}".ljust(64, "x"),
-                                                        subject=principal("dev1"), **LARGEST)
+            request = messages("grants").RequestRequest(
+                request_id=f"{uuid.uuid4()}".ljust(64, "x"), subject=principal("dev1"), **LARGEST
+            )
             calls.append(stub.Request.future(request, timeout=120))
         return grants + [call.result().grant for call in calls]
 
@@ -116,10 +133,14 @@ class Floods(unittest.TestCase):
         half = []
         for _ in range(10):
             half.append(Raw(self.cluster, "proxy1", self.node))
-            half[-1].send(frame(h.HEADERS, h.END_HEADERS, 1, h.call_headers("Grants/Check")) +
-                          frame(h.DATA, 0, 1, b"\0\0\0\0\x10ab"))
+            half[-1].send(
+                frame(h.HEADERS, h.END_HEADERS, 1, h.call_headers("Grants/Check"))
+                + frame(h.DATA, 0, 1, b"\0\0\0\0\x10ab")
+            )
         with NormalUser(self.cluster, self.node) as normal:
-            eventually("all clients without a complete header are disconnected", lambda: all(raw.is_closed() for raw in slow))
+            eventually(
+                "all clients without a complete header are disconnected", lambda: all(raw.is_closed() for raw in slow)
+            )
             for raw in half:  # These clients lose only their stream or their connection.
                 raw.close()
             eventually("the file descriptors are released", lambda: h.descriptors(self.node) <= before + 8)
@@ -142,7 +163,15 @@ class Floods(unittest.TestCase):
                     for _ in range(128):
                         silent[-1].open(method, request)
             for _ in range(4):  # Open the windows fully, and never read the socket.
-                silent.append(Raw(self.cluster, "proxy1", self.node, entries=[(h.INITIAL_WINDOW_SIZE, 0x7FFFFFFF)], small_buffers=True))
+                silent.append(
+                    Raw(
+                        self.cluster,
+                        "proxy1",
+                        self.node,
+                        entries=[(h.INITIAL_WINDOW_SIZE, 0x7FFFFFFF)],
+                        small_buffers=True,
+                    )
+                )
                 silent[-1].send(frame(h.WINDOW_UPDATE, payload=struct.pack(">I", 0x7FFF0000 - 65535)))
                 for _ in range(128):
                     silent[-1].open("Grants/Watch", watch)
@@ -154,7 +183,9 @@ class Floods(unittest.TestCase):
             normal.assert_progress(100)
             grown = (h.memory_kib(self.node) - before) // 1024
         self.assertEqual(normal.terms, normal.terms_after, "a leader must not be deposed by readers")
-        print(f"silent readers: {grown} MiB more, p99 of normal calls {normal.p99_ms():.1f} ms, longest {1000 * max(normal.times):.1f} ms")
+        print(
+            f"silent readers: {grown} MiB more, p99 of normal calls {normal.p99_ms():.1f} ms, longest {1000 * max(normal.times):.1f} ms"
+        )
         # The limit allows 128 MiB of pages and 1024 watches of 128 KiB. A sanitizer needs additional memory.
         self.assertLess(grown, 600 if not h.is_sanitized() else 1800)
         for raw in silent:
@@ -186,7 +217,10 @@ class Floods(unittest.TestCase):
                     Raw(self.cluster, None, self.node).close()
                 except OSError:
                     pass  # The node may reject this client, which has no certificate.
-            eventually("all connections are closed", lambda: self.node.metric("lapse_watchers") <= watchers and h.descriptors(self.node) <= before + 8)
+            eventually(
+                "all connections are closed",
+                lambda: self.node.metric("lapse_watchers") <= watchers and h.descriptors(self.node) <= before + 8,
+            )
         self.assertEqual(normal.terms, normal.terms_after)
 
     def test_the_largest_grants_are_replicated_listed_watched_and_survive_a_restart(self):
@@ -206,13 +240,17 @@ class Floods(unittest.TestCase):
             there = {grant.id: grant for grant in self.all_pages(node)}
             self.assertLessEqual(made, set(there))
             grant = there[next(iter(made))]
-            self.assertEqual((len(grant.labels), len(grant.actions), len(grant.justification), len(grant.binding.networks)), (16, 16, 1024, 8))
+            self.assertEqual(
+                (len(grant.labels), len(grant.actions), len(grant.justification), len(grant.binding.networks)),
+                (16, 16, 1024, 8),
+            )
         self.cluster.assert_one_history()
 
 
 @short_run_has("test_a_flood_closes_only_its_own_connection")
 class FloodsOnCoreThread(Floods):
     """Repeats the tests with edge_threads 0, where the attackers' frames and the cluster's heartbeats share a thread."""
+
     edges = "0"
 
 

@@ -22,8 +22,13 @@ class HungDisk(unittest.TestCase):
         self.slow = pathlib.Path(switches.name) / "slow"
 
     def cluster(self, **more):
-        return Cluster(places=[("127.0.0.1", ["env", f"LD_PRELOAD={HUNG_DISK}", f"HUNG_DISK={switch}", f"SLOW_DISK={self.slow}"])
-                               for switch in self.switches], **more)
+        return Cluster(
+            places=[
+                ("127.0.0.1", ["env", f"LD_PRELOAD={HUNG_DISK}", f"HUNG_DISK={switch}", f"SLOW_DISK={self.slow}"])
+                for switch in self.switches
+            ],
+            **more,
+        )
 
     def test_G1_a_node_with_a_hung_disk_loses_leadership_reports_it_and_exits_on_request(self):
         with self.cluster() as cluster:
@@ -58,13 +63,16 @@ class HungDisk(unittest.TestCase):
             written_ms = cluster.grants("operator", "Get", grant_id=cluster.request_active().id).time_ms
             old, others = cluster.leader(), cluster.followers()
             stubs = [cluster.stub("operator", "Grants", node) for node in others]
-            earliest_ms = lambda: min(stub.List(message("Grants", "List")(), metadata=[("lapse-stale", "1")]).time_ms for stub in stubs)
+            earliest_ms = lambda: min(
+                stub.List(message("Grants", "List")(), metadata=[("lapse-stale", "1")]).time_ms for stub in stubs
+            )
             later_ms = written_ms + 1000
             eventually("some time has passed since the last write", lambda: earliest_ms() > later_ms + 500)
 
             def another_has_committed():
                 self.assertGreater(earliest_ms(), later_ms)
                 return all(node.metric("lapse_raft_applied_index") > applied for node in others)
+
             applied = old.metric("lapse_raft_applied_index")
             self.slow.touch()
             old.kill()

@@ -47,7 +47,14 @@ class Fault:
         if (leader is self.node) == self.is_leader:
             return True
         try:
-            self.cluster.call("operator", "Cluster", "TransferLeadership", leader, timeout=10, node_id=(self.node if self.is_leader else self.healthy).id)
+            self.cluster.call(
+                "operator",
+                "Cluster",
+                "TransferLeadership",
+                leader,
+                timeout=10,
+                node_id=(self.node if self.is_leader else self.healthy).id,
+            )
         except grpc.RpcError as error:
             print(f"the leadership transfer failed: {error.details()}")
         return False
@@ -67,7 +74,9 @@ class Fault:
     def revoke(self, grant):
         """Waits until the enforcement points have confirmed the revocation, and returns their number."""
         barrier = self.call("oncall", "Revoke", grant_id=grant, reason="test", wait="ENFORCED").barrier
-        assert barrier.enforced > 0 and barrier.lease_expired == 0, f"the lease of an enforcement point has expired: {barrier}"
+        assert (
+            barrier.enforced > 0 and barrier.lease_expired == 0
+        ), f"the lease of an enforcement point has expired: {barrier}"
         return barrier.enforced
 
     def revoke_marker(self):
@@ -149,7 +158,10 @@ def run_column(clients, fault):
         prepared.result()
     fault.revoke_marker()
     for client in clients:
-        eventually(f"the client \"{client.name}\" uses node {fault.node.id}", lambda: fault.ensure_role() and client.is_using(fault))
+        eventually(
+            f'the client "{client.name}" uses node {fault.node.id}',
+            lambda: fault.ensure_role() and client.is_using(fault),
+        )
     fault.inject()
     cells = {client: in_background(run_cell, client, fault) for client in clients}
     if concurrent.futures.wait(cells.values(), TIMEOUT_S).not_done:
@@ -159,12 +171,17 @@ def run_column(clients, fault):
         try:
             outcomes[client] = cell.result(0)
         except Exception:
-            print(f"FAILED: {client.name}, {fault.name} (node {fault.node.id})\n{traceback.format_exc() if cell.done() else f'no result within {TIMEOUT_S} s'}")
+            print(
+                f"FAILED: {client.name}, {fault.name} (node {fault.node.id})\n{traceback.format_exc() if cell.done() else f'no result within {TIMEOUT_S} s'}"
+            )
     return outcomes
 
 
 def print_matrix(clients, columns):
-    rows = [["", *columns], *([client.name, *(outcomes[client] or "FAILED" for outcomes in columns.values())] for client in clients)]
+    rows = [
+        ["", *columns],
+        *([client.name, *(outcomes[client] or "FAILED" for outcomes in columns.values())] for client in clients),
+    ]
     widths = [max(map(len, column)) for column in zip(*rows)]
     for row in rows:
         print("  ".join(cell.ljust(width) for cell, width in zip(row, widths)).rstrip())

@@ -22,8 +22,14 @@ MIB = 1 << 20
 
 def large_request(i):
     return messages("grants").RequestRequest(
-        request_id=str(uuid.uuid4()), subject=principal("dev1"), resource=f"load/t{i}", actions=["read"], justification="j" * 1024,
-        duration_ms=3_600_000, labels=[{"key": f"k{k}", "value": "v" * 255} for k in range(16)])
+        request_id=str(uuid.uuid4()),
+        subject=principal("dev1"),
+        resource=f"load/t{i}",
+        actions=["read"],
+        justification="j" * 1024,
+        duration_ms=3_600_000,
+        labels=[{"key": f"k{k}", "value": "v" * 255} for k in range(16)],
+    )
 
 
 class Load(threading.Thread):
@@ -98,7 +104,9 @@ class Snapshots(unittest.TestCase):
                         eventually("a snapshot", lambda: cluster.status(cluster.leader()).snapshot_index > index)
                     print(f"{time.monotonic():.1f} round {round_} {len(load.acknowledged)} acknowledged", flush=True)
                     behind.start()
-                    time.sleep(random.random() * 0.3)  # Kill the node while it starts or while it receives the snapshot.
+                    time.sleep(
+                        random.random() * 0.3
+                    )  # Kill the node while it starts or while it receives the snapshot.
                     if round_ == 0:
                         behind.kill()
                         behind.start()
@@ -139,7 +147,9 @@ class Signals(unittest.TestCase):
                         node.process.send_signal(signal.SIGHUP)
                     time.sleep(0.001)
                 load.wait_for_more_writes()
-                self.assertEqual(cluster.status(cluster.nodes[0]).term, term, "a reload is no reason to change the leader")
+                self.assertEqual(
+                    cluster.status(cluster.nodes[0]).term, term, "a reload is no reason to change the leader"
+                )
                 for _ in range(2):
                     for node in cluster.nodes:
                         begun = time.monotonic()
@@ -172,9 +182,14 @@ class Descriptors(unittest.TestCase):
 
         def start_limited():
             with open(victim.log_path, "ab") as log:
-                victim.process = subprocess.Popen(["prlimit", f"--nofile={self.LIMIT}", str(LAPSED), *victim.flags()],
-                                                  stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                victim.process = subprocess.Popen(
+                    ["prlimit", f"--nofile={self.LIMIT}", str(LAPSED), *victim.flags()],
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                )
             return victim
+
         victim.start = start_limited
         with cluster, Load(cluster) as load:
             self.assertIn("fewer file descriptors", victim.log())
@@ -223,7 +238,14 @@ class DiskFull(unittest.TestCase):
     def setUp(self):
         if not can_mount():
             self.skipTest("needs the right to mount a tmpfs")
-        self.cluster = Cluster(settings={"raft-snapshot-bytes": "4MiB", "raft-segment-bytes": "4MiB", "raft-disk-reserve-bytes": "4MiB", "audit-reserve-bytes": "4MiB"})
+        self.cluster = Cluster(
+            settings={
+                "raft-snapshot-bytes": "4MiB",
+                "raft-segment-bytes": "4MiB",
+                "raft-disk-reserve-bytes": "4MiB",
+                "audit-reserve-bytes": "4MiB",
+            }
+        )
         self.victim = self.cluster.nodes[0]
         self.give_small_disk(self.victim)
 
@@ -265,12 +287,19 @@ class DiskFull(unittest.TestCase):
                 self.assertIn("node 1 is low on disk space, node 2 is low on disk space", self.refusal(node))
                 eventually("the node reports one full disk", lambda: node.metric("lapse_disks_full") == 1)
                 self.assertIn("new grants are refused until most nodes have free disk space", node.log())
-            self.assertIn("WARNING: new grants are refused until most nodes have free disk space: node 1 is low",
-                          cluster.lapse("operator", "cluster", "status").stderr)
+            self.assertIn(
+                "WARNING: new grants are refused until most nodes have free disk space: node 1 is low",
+                cluster.lapse("operator", "cluster", "status").stderr,
+            )
             cluster.grants("operator", "Revoke", full[0], grant_id=keep.id, reason="still possible")
             (full[0].dir / "filler").unlink()
-            eventually("new grants are accepted after one disk has free space again", lambda: self.refusal(full[1]) is None)
-            eventually("the disk warning has cleared", lambda: "disk" not in cluster.lapse("operator", "cluster", "status").stderr)
+            eventually(
+                "new grants are accepted after one disk has free space again", lambda: self.refusal(full[1]) is None
+            )
+            eventually(
+                "the disk warning has cleared",
+                lambda: "disk" not in cluster.lapse("operator", "cluster", "status").stderr,
+            )
 
     def test_one_full_disk_denies_no_access_and_eventually_stops_its_node(self):
         with self.cluster as cluster:
@@ -279,7 +308,9 @@ class DiskFull(unittest.TestCase):
             keep = cluster.request_active(resource="disk/keep")
             self.fill(leave=2 * MIB)
             eventually("the node reports low disk space", lambda: victim.metric("lapse_disk_low") == 1)
-            eventually("another node leads", lambda: self.refusal(victim) is None and cluster.leader() not in (None, victim))
+            eventually(
+                "another node leads", lambda: self.refusal(victim) is None and cluster.leader() not in (None, victim)
+            )
             for node in cluster.nodes:
                 self.assertIsNone(self.refusal(node))
             cluster.grants("operator", "Revoke", victim, grant_id=keep.id, reason="still possible")
@@ -312,19 +343,26 @@ class DiskFull(unittest.TestCase):
             return True
         try:
             cluster.stub("operator", "Cluster", cluster.leader()).TransferLeadership(
-                messages("cluster").TransferLeadershipRequest(node_id=node.id), timeout=10)
+                messages("cluster").TransferLeadershipRequest(node_id=node.id), timeout=10
+            )
         except grpc.RpcError:
             pass
         return cluster.leader() is node
 
     def write_on_full_disk(self, n):
         """Locks are accepted on a full disk. Each one is written to the log, even if it replaces another."""
-        return self.cluster.stub("operator", "Locks", self.victim).Lock.future(messages("governance").LockRequest(
-            request_id=f"full-{n}", lock={"kind": messages("objects").LOCK_RESOURCE, "target": "disk/full", "reason": f"{n:0500}"}), timeout=5)
+        return self.cluster.stub("operator", "Locks", self.victim).Lock.future(
+            messages("governance").LockRequest(
+                request_id=f"full-{n}",
+                lock={"kind": messages("objects").LOCK_RESOURCE, "target": "disk/full", "reason": f"{n:0500}"},
+            ),
+            timeout=5,
+        )
 
 
 class MemoryShort(unittest.TestCase):
     """One node has less memory than the others, and a requester fills every field to its limit."""
+
     MIB = 128
 
     def limit_memory(self):
@@ -355,16 +393,27 @@ class MemoryShort(unittest.TestCase):
     @staticmethod
     def request(user, text):
         return messages("grants").RequestRequest(
-            request_id=str(uuid.uuid4()), subject=principal(user), resource=f"load/{uuid.uuid4()}", actions=["read"],
-            justification=text(1024), duration_ms=3_600_000, labels=[{"key": f"k{k}", "value": text(255)} for k in range(16)])
+            request_id=str(uuid.uuid4()),
+            subject=principal(user),
+            resource=f"load/{uuid.uuid4()}",
+            actions=["read"],
+            justification=text(1024),
+            duration_ms=3_600_000,
+            labels=[{"key": f"k{k}", "value": text(255)} for k in range(16)],
+        )
 
     def fill(self, cluster):
         """Sends requests until one is rejected for lack of memory, and returns that error."""
+
         def text(n):
             return "%0*x" % (n, random.getrandbits(4 * n))
+
         while True:
-            calls = [cluster.stub("dev1", "Grants", node).Request.future(self.request("dev1", text), timeout=10)
-                     for node in cluster.nodes for _ in range(16)]
+            calls = [
+                cluster.stub("dev1", "Grants", node).Request.future(self.request("dev1", text), timeout=10)
+                for node in cluster.nodes
+                for _ in range(16)
+            ]
             refused = [call.details() for call in calls if call.code() == grpc.StatusCode.RESOURCE_EXHAUSTED]
             if refused:
                 return refused[0]
@@ -385,14 +434,20 @@ class MemoryShort(unittest.TestCase):
             keep = cluster.request_active(resource="memory/keep")
             self.assertIn(f"node 3 is running low on memory (it may use {self.MIB} MiB)", self.fill(cluster))
             self.assertTrue(all(node.is_ready() for node in cluster.nodes))
-            eventually("other users can request access (on a busy machine, dev1 exceeds its share until the node frees the memory)",
-                       lambda: self.is_accepted(cluster, "dev2"))
+            eventually(
+                "other users can request access (on a busy machine, dev1 exceeds its share until the node frees the memory)",
+                lambda: self.is_accepted(cluster, "dev2"),
+            )
             cluster.grants("operator", "Revoke", grant_id=keep.id, reason="access always ends")
             small.kill()
             small.start()
             eventually("the node has enough memory for a restart", small.is_ready)
             cluster.assert_one_history()
-            self.assertLess(self.peak_kib(small), self.MIB * 1024 * 7 // 8, "a start must not need the memory that is withheld from new access")
+            self.assertLess(
+                self.peak_kib(small),
+                self.MIB * 1024 * 7 // 8,
+                "a start must not need the memory that is withheld from new access",
+            )
 
 
 if __name__ == "__main__":

@@ -30,8 +30,16 @@ class Partition(WithProbes):
         return Cluster(places=[(place.address, place.command) for place in self.at_nodes])
 
     def guards(self, nodes_of=lambda i, nodes: [nodes[i]]):
-        probes = [self.probe(f"edge-{i + 1}", nodes=nodes_of(i, self.cluster.nodes), place=place.command, lease_ms=LEASE_MS, pause_us=50)
-                  for i, place in enumerate(self.at_guards)]
+        probes = [
+            self.probe(
+                f"edge-{i + 1}",
+                nodes=nodes_of(i, self.cluster.nodes),
+                place=place.command,
+                lease_ms=LEASE_MS,
+                pause_us=50,
+            )
+            for i, place in enumerate(self.at_guards)
+        ]
         return [probe.wait_deciding() for probe in probes]
 
     def settle(self, probes, other):
@@ -79,7 +87,16 @@ class Partition(WithProbes):
             for i, lonely in enumerate(probes):
                 if i != n and not IS_LONG:
                     continue
-                took_ns, last_ns = self.run_cut(probes, lonely, other, [self.at_guards[i]], self.at_nodes, lambda: self.cluster.nodes[0], LEASE_MS, **directions)
+                took_ns, last_ns = self.run_cut(
+                    probes,
+                    lonely,
+                    other,
+                    [self.at_guards[i]],
+                    self.at_nodes,
+                    lambda: self.cluster.nodes[0],
+                    LEASE_MS,
+                    **directions,
+                )
                 took.append(took_ns)
                 last.append(last_ns)
                 self.settle(probes, other)
@@ -95,10 +112,21 @@ class Partition(WithProbes):
                 node = leader if is_leader else next(n for n in self.cluster.nodes if n is not leader)
                 i = self.cluster.nodes.index(node)
                 rest = [n for n in self.cluster.nodes if n is not node]
-                took_ns, _ = self.run_cut(probes, probes[i], other, [self.at_nodes[i]], [p for p in self.at_nodes if p is not self.at_nodes[i]],
-                                          lambda: rest[0], LEASE_MS + NODE_LEASE_MS + EVIDENCE_MS, **directions)
+                took_ns, _ = self.run_cut(
+                    probes,
+                    probes[i],
+                    other,
+                    [self.at_nodes[i]],
+                    [p for p in self.at_nodes if p is not self.at_nodes[i]],
+                    lambda: rest[0],
+                    LEASE_MS + NODE_LEASE_MS + EVIDENCE_MS,
+                    **directions,
+                )
                 took.append(took_ns)
-                print(f"{'the leader' if is_leader else 'a follower'} cut off, {how}: {took_ns / 10**6:.0f} ms", flush=True)
+                print(
+                    f"{'the leader' if is_leader else 'a follower'} cut off, {how}: {took_ns / 10**6:.0f} ms",
+                    flush=True,
+                )
                 self.settle(probes, other)
         figures(f"a revocation with a node and its guard cut off (lease {LEASE_MS} ms)", took)
         self.cluster.assert_one_history()
@@ -114,7 +142,11 @@ class Partition(WithProbes):
             answer, returned_ns = self.revoke_until_ok(grant, lambda: self.cluster.nodes[(i + 1) % 3])
             self.verdicts.revoked(grant, returned_ns, probes)
             for probe in probes:
-                eventually(f"{probe.name} has left the node", lambda probe=probe: probe.status()["endpoint"] != node.endpoint and probe.status()["state"] == "DECIDING")
+                eventually(
+                    f"{probe.name} has left the node",
+                    lambda probe=probe: probe.status()["endpoint"] != node.endpoint
+                    and probe.status()["state"] == "DECIDING",
+                )
             self.assertLessEqual(returned_ns - cut_ns, 60 * SECOND)
             self.settle(probes, other)
 

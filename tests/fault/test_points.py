@@ -31,8 +31,19 @@ def words(**kind):
 
 
 def registration(name, scope=("normal/*",), lease_ms=1000, **more):
-    return words(registration=messages("enforcement").Registration(
-        **{"id": name, "instance": uuid.uuid4().bytes, "scope": scope, "lease_ms": lease_ms, "termination": "TERMINATION_ALWAYS", "level": EVERY_LEVEL, **more}))
+    return words(
+        registration=messages("enforcement").Registration(
+            **{
+                "id": name,
+                "instance": uuid.uuid4().bytes,
+                "scope": scope,
+                "lease_ms": lease_ms,
+                "termination": "TERMINATION_ALWAYS",
+                "level": EVERY_LEVEL,
+                **more,
+            }
+        )
+    )
 
 
 def say(raw, stream, *said):
@@ -57,8 +68,14 @@ def report_forever(cluster, node, grant, connection, points, registered):
             # The node closes the stream of a point that reports before it is registered, and a point that never reads does not notice.
             registered.wait()
             time.sleep(1)  # Allows for the registrations after a reconnect.
-            while all(say(raw, stream, *[words(session_started=began(session=uuid.uuid4().bytes, grant_id=grant.id)) for _ in range(20)])
-                      for stream in streams):
+            while all(
+                say(
+                    raw,
+                    stream,
+                    *[words(session_started=began(session=uuid.uuid4().bytes, grant_id=grant.id)) for _ in range(20)],
+                )
+                for stream in streams
+            ):
                 pass
 
 
@@ -69,10 +86,15 @@ def reporters(cluster, node, grant, connections, points):
     child = os.fork()
     if child == 0:
         for i in range(connections):
-            threading.Thread(target=report_forever, args=(cluster, node, grant, i, points, registered), daemon=True).start()
+            threading.Thread(
+                target=report_forever, args=(cluster, node, grant, i, points, registered), daemon=True
+            ).start()
         signal.pause()
     try:
-        eventually("the points are registered", lambda: min(map(node.metric, ("lapse_point_streams", "lapse_points"))) >= connections * points)
+        eventually(
+            "the points are registered",
+            lambda: min(map(node.metric, ("lapse_point_streams", "lapse_points"))) >= connections * points,
+        )
         for thread in os.listdir(f"/proc/{child}/task"):
             os.setpriority(os.PRIO_PROCESS, int(thread), 19)
         registered.set()
@@ -84,6 +106,7 @@ def reporters(cluster, node, grant, connections, points):
 
 class UnconfirmingPoint(Point):
     """A point that requests a lease immediately, before the next revocation arrives, and never confirms anything."""
+
     sent = {}
 
     def take(self, message):
@@ -98,7 +121,13 @@ class UnconfirmingPoint(Point):
 class Points(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(settings={"limits-event-buffer-size": 20000, **LONG_LEASES, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
+        cls.cluster = Cluster(
+            settings={
+                "limits-event-buffer-size": 20000,
+                **LONG_LEASES,
+                **({"limits-edge-threads": cls.edges} if cls.edges else {}),
+            }
+        )
         cls.cluster.__enter__()
         for user, scope in (("proxy2", []), ("webproxy", ["web/*"])):
             cls.set_roles(user, ["enforcer"], scope)
@@ -124,11 +153,15 @@ class Points(unittest.TestCase):
 
     @classmethod
     def set_roles(cls, user, roles, scope=()):
-        cls.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal(user), "roles": roles, "scope": scope})
+        cls.cluster.call(
+            "operator", "Cluster", "SetRoles", binding={"member": principal(user), "roles": roles, "scope": scope}
+        )
 
     def revoke(self, grant, node=None, wait=2):
         """Returns the response and the duration of the call."""
-        request = messages("grants").EndRequest(request_id=str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=wait)
+        request = messages("grants").EndRequest(
+            request_id=str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=wait
+        )
         began = time.monotonic()
         answer = self.cluster.stub("operator", "Grants", node or self.node).Revoke(request, timeout=120)
         return answer, time.monotonic() - began
@@ -159,34 +192,56 @@ class Points(unittest.TestCase):
         ack = lambda received, enforced: words(ack=m.Ack(received=received, enforced=enforced))  # noqa: E731
         id16 = uuid.uuid4().bytes
         said_first = {
-            "a ping": words(ping=m.Ping(sequence=1)), "nothing": words(), "no id": registration(""), "no scope": registration("x", scope=[]),
-            "a short instance": registration("x", instance=b"short"), "a lease of no time": registration("x", lease_ms=1),
+            "a ping": words(ping=m.Ping(sequence=1)),
+            "nothing": words(),
+            "no id": registration(""),
+            "no scope": registration("x", scope=[]),
+            "a short instance": registration("x", instance=b"short"),
+            "a lease of no time": registration("x", lease_ms=1),
             "nine patterns": registration("x", scope=[f"a{i}/*" for i in range(9)]),
-            "a false pattern": registration("x", scope=["/../*"]), "a future": registration("x", epoch=1, revision=1 << 60),
-            "a foreign scope": (registration("x", scope=["db/*"]), "webproxy"), "too wide a scope": (registration("x", scope=["web/*", "db/x"]), "webproxy"),
+            "a false pattern": registration("x", scope=["/../*"]),
+            "a future": registration("x", epoch=1, revision=1 << 60),
+            "a foreign scope": (registration("x", scope=["db/*"]), "webproxy"),
+            "too wide a scope": (registration("x", scope=["web/*", "db/x"]), "webproxy"),
             "no role": (registration("x"), "dev1"),
         }
-        with NormalUser(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node) as honest:
+        with NormalUser(self.cluster, self.node) as normal, Point(
+            self.cluster, "honest", scope=["normal/*"], node=self.node
+        ) as honest:
             for name, first in said_first.items():
                 with self.subTest(name):
                     first, user = first if isinstance(first, tuple) else (first, "proxy1")
                     error = self.outcome(user, [first])
-                    allowed = (grpc.StatusCode.INVALID_ARGUMENT, grpc.StatusCode.OUT_OF_RANGE, grpc.StatusCode.PERMISSION_DENIED,
-                               grpc.StatusCode.FAILED_PRECONDITION, grpc.StatusCode.DATA_LOSS)  # The point has seen a revision that the cluster lacks.
+                    allowed = (
+                        grpc.StatusCode.INVALID_ARGUMENT,
+                        grpc.StatusCode.OUT_OF_RANGE,
+                        grpc.StatusCode.PERMISSION_DENIED,
+                        grpc.StatusCode.FAILED_PRECONDITION,
+                        grpc.StatusCode.DATA_LOSS,
+                    )  # The point has seen a revision that the cluster lacks.
                     self.assertIn(error.code(), allowed, error.details())
             for name, later in {
-                "a second registration": registration("y"), "nothing": words(), "an ack of the future": ack(1 << 60, 0),
+                "a second registration": registration("y"),
+                "nothing": words(),
+                "an ack of the future": ack(1 << 60, 0),
                 "enforced above received": ack(0, 1),
-                "a session without id": words(session_started=m.SessionStarted(grant_id="x")), "a use without id": words(use=m.UseReport(grant_id="x")),
+                "a session without id": words(session_started=m.SessionStarted(grant_id="x")),
+                "a use without id": words(use=m.UseReport(grant_id="x")),
             }.items():
                 with self.subTest(name):
                     error = self.outcome("proxy1", [registration(f"liar of {name}".replace(" ", "-")), later])
                     self.assertEqual(error.code(), grpc.StatusCode.INVALID_ARGUMENT, error.details())
-            for name, raw_bytes in {"garbage": b"\0\0\0\0\x04\xff\xff\xff\xff", "a message too large": b"\0\0\x10\0\0" + b"x" * 60000,
-                                    "a compressed one": b"\1\0\0\0\2\x08\1"}.items():
+            for name, raw_bytes in {
+                "garbage": b"\0\0\0\0\x04\xff\xff\xff\xff",
+                "a message too large": b"\0\0\x10\0\0" + b"x" * 60000,
+                "a compressed one": b"\1\0\0\0\2\x08\1",
+            }.items():
                 with self.subTest(name):
                     raw = Raw(self.cluster, "proxy1", self.node)
-                    raw.send(frame(h.HEADERS, h.END_HEADERS, 1, h.call_headers(SUBSCRIBE)) + frame(h.DATA, 0, 1, raw_bytes[:16000]))
+                    raw.send(
+                        frame(h.HEADERS, h.END_HEADERS, 1, h.call_headers(SUBSCRIBE))
+                        + frame(h.DATA, 0, 1, raw_bytes[:16000])
+                    )
                     self.until_ended(raw)
                     raw.close()
             # These points are not registered. They report on unknown grants, and get no response or a rejection.
@@ -205,13 +260,20 @@ class Points(unittest.TestCase):
         reports = {
             "a future revision": ({"revision": 1 << 60, "sessions": [session]}, grpc.StatusCode.OUT_OF_RANGE),
             "a future scan": ({"scan_revision": 1 << 60, "sessions": [session]}, grpc.StatusCode.OUT_OF_RANGE),
-            "a reason with two lines": ({"sessions": [{**session, "reason": "no\nway"}]}, grpc.StatusCode.INVALID_ARGUMENT),
+            "a reason with two lines": (
+                {"sessions": [{**session, "reason": "no\nway"}]},
+                grpc.StatusCode.INVALID_ARGUMENT,
+            ),
             "a session without an ID": ({"sessions": [{**session, "id": b""}]}, grpc.StatusCode.INVALID_ARGUMENT),
         }
         with Point(self.cluster, "invalid", scope=["normal/*"], node=self.node) as point:
             eventually("the first report is committed", lambda: point.committed.revision)
             responses, take = queue.Queue(), point.take
-            point.take = lambda message: responses.put(message.write_result) if message.HasField("write_result") else take(message)
+            point.take = (
+                lambda message: responses.put(message.write_result)
+                if message.HasField("write_result")
+                else take(message)
+            )
             for name, (report, code) in reports.items():
                 with self.subTest(name):
                     point.send(exposures={"version": 2, **report})
@@ -229,7 +291,7 @@ class Points(unittest.TestCase):
                 kind, flags, stream = struct.unpack(">BBI", got[3:9])
                 if stream == 1 and (kind == h.RST_STREAM or (kind == h.HEADERS and flags & h.END_STREAM)):
                     return
-                got = got[9 + int.from_bytes(got[:3], "big"):]
+                got = got[9 + int.from_bytes(got[:3], "big") :]
 
     def outcome(self, user, said):
         """Sends the messages on a stream, each after the node has responded, and returns how the stream ends."""
@@ -261,24 +323,35 @@ class Points(unittest.TestCase):
         floods = {
             "Ping": lambda i: words(ping=m.Ping(sequence=i)),
             "Ack": lambda i: words(ack=m.Ack(received=1 + i % 7, enforced=1)),
-            "ExposureReport": lambda i: words(exposures={"version": 2 + i, "revision": 1, "sessions": [
-                {"id": uuid.uuid4().bytes, "grants": [{"grant_id": grant.id}], "reason": "r" * 250}]}),
-            "SessionStarted": lambda i: words(session_started=m.SessionStarted(session=uuid.uuid4().bytes, grant_id=grant.id, description="d" * 250)),
+            "ExposureReport": lambda i: words(
+                exposures={
+                    "version": 2 + i,
+                    "revision": 1,
+                    "sessions": [{"id": uuid.uuid4().bytes, "grants": [{"grant_id": grant.id}], "reason": "r" * 250}],
+                }
+            ),
+            "SessionStarted": lambda i: words(
+                session_started=m.SessionStarted(session=uuid.uuid4().bytes, grant_id=grant.id, description="d" * 250)
+            ),
             "SessionEnded": lambda i: words(session_ended=m.SessionEnded(session=uuid.uuid4().bytes)),
             "UseReport": lambda i: words(use=m.UseReport(request_id=f"u{i}", grant_id=grant.id, count=1)),
             "Goodbye": lambda i: words(goodbye=m.Goodbye()),
         }
         for name, make in floods.items():
-            with self.subTest(name), NormalUser(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node) as honest:
+            with self.subTest(name), NormalUser(self.cluster, self.node) as normal, Point(
+                self.cluster, "honest", scope=["normal/*"], node=self.node
+            ) as honest:
                 before = h.memory_kib(self.node)
                 batch = b"".join(grpc_message(make(i)) for i in range(200))
                 raws = [Raw(self.cluster, "proxy2", self.node) for _ in range(8)]
-                streams = [raw.open(SUBSCRIBE, registration(f"flood-{name}-{k}"), end=False) for k, raw in enumerate(raws)]
+                streams = [
+                    raw.open(SUBSCRIBE, registration(f"flood-{name}-{k}"), end=False) for k, raw in enumerate(raws)
+                ]
                 eventually("the streams are open", lambda: self.node.metric("lapse_point_streams") >= len(raws) + 1)
                 for _ in range(50):
                     for raw, stream in zip(raws, streams):
                         for at in range(0, len(batch), 16000):
-                            raw.send(frame(h.DATA, 0, stream, batch[at:at + 16000]))
+                            raw.send(frame(h.DATA, 0, stream, batch[at : at + 16000]))
                 answer, took = self.revoke(self.cluster.request_active(resource="normal/during"))
                 self.assertTrue(answer.barrier.done)
                 normal.assert_progress()
@@ -295,12 +368,23 @@ class Points(unittest.TestCase):
         grant = self.cluster.request_active(resource="normal/unread", max_uses=1_000_000)
         before = h.memory_kib(self.node)
         with NormalUser(self.cluster, self.node, pause_s=0.001) as normal:
-            raws = [Raw(self.cluster, "proxy1", self.node, entries=[(h.INITIAL_WINDOW_SIZE, 0)], small_buffers=True) for _ in range(8)]
-            opened = [(raw, raw.open(SUBSCRIBE, registration(f"deaf-{k}-{i}"), end=False)) for k, raw in enumerate(raws) for i in range(120)]
+            raws = [
+                Raw(self.cluster, "proxy1", self.node, entries=[(h.INITIAL_WINDOW_SIZE, 0)], small_buffers=True)
+                for _ in range(8)
+            ]
+            opened = [
+                (raw, raw.open(SUBSCRIBE, registration(f"deaf-{k}-{i}"), end=False))
+                for k, raw in enumerate(raws)
+                for i in range(120)
+            ]
             eventually("the streams are open", lambda: self.node.metric("lapse_point_streams") >= len(opened))
             for raw, stream in opened:
-                say(raw, stream, *[words(ping=m.Ping(sequence=i)) for i in range(10)],
-                    *[words(use=m.UseReport(request_id=f"{stream} {i}", grant_id=grant.id)) for i in range(50)])
+                say(
+                    raw,
+                    stream,
+                    *[words(ping=m.Ping(sequence=i)) for i in range(10)],
+                    *[words(use=m.UseReport(request_id=f"{stream} {i}", grant_id=grant.id)) for i in range(50)],
+                )
             normal.assert_progress(300)
             answer, took = self.revoke(self.cluster.request_active(resource="normal/during"))
             self.assertTrue(answer.barrier.done)
@@ -308,7 +392,10 @@ class Points(unittest.TestCase):
             grown = (h.memory_kib(self.node) - before) // 1024
             for raw in raws:
                 raw.close()
-        self.assert_others_unaffected(normal, f"960 points that never read: a revocation of {answer.barrier.points} took {took:.2f} s, {grown} MiB more")
+        self.assert_others_unaffected(
+            normal,
+            f"960 points that never read: a revocation of {answer.barrier.points} took {took:.2f} s, {grown} MiB more",
+        )
         self.assertLess(grown, 200 if not h.is_sanitized() else 800)
 
     def test_a_thousand_points_that_keep_reporting_and_never_read_delay_no_client(self):
@@ -329,11 +416,17 @@ class Points(unittest.TestCase):
         before = h.memory_kib(self.node)
         with NormalUser(self.cluster, self.node) as normal:
             raws = [Raw(self.cluster, "proxy1", self.node) for _ in range(16)]
-            opened = [(raw, raw.open(SUBSCRIBE, registration(f"p{k}-{i}"), end=False)) for k, raw in enumerate(raws) for i in range(125)]
+            opened = [
+                (raw, raw.open(SUBSCRIBE, registration(f"p{k}-{i}"), end=False))
+                for k, raw in enumerate(raws)
+                for i in range(125)
+            ]
             eventually("the streams are open", lambda: self.node.metric("lapse_point_streams") >= len(opened))
             listed, token, pages = [], "", 0
             while pages == 0 or token:
-                page = stub.ListPoints(messages("enforcement").ListPointsRequest(page_size=300, page_token=token), timeout=60)
+                page = stub.ListPoints(
+                    messages("enforcement").ListPointsRequest(page_size=300, page_token=token), timeout=60
+                )
                 listed, token, pages = listed + list(page.points), page.next_page_token, pages + 1
             self.assertEqual((len(listed), pages), (2000, 7))
             self.assertEqual([(p.id, p.revision) for p in listed], sorted((p.id, p.revision) for p in listed))
@@ -346,7 +439,9 @@ class Points(unittest.TestCase):
             for raw, stream in opened:
                 say(raw, stream, words(ping=messages("enforcement").Ping(sequence=1)))  # The points now get leases.
             answer, took = self.revoke(grant)
-            self.assertEqual((answer.barrier.done, answer.barrier.points, answer.barrier.lease_expired), (True, 2000, 2000))
+            self.assertEqual(
+                (answer.barrier.done, answer.barrier.points, answer.barrier.lease_expired), (True, 2000, 2000)
+            )
             view = stub.GetBarrier(messages("enforcement").GetBarrierRequest(barrier=answer.barrier.id), timeout=60)
             self.assertEqual((len(view.receipts), view.omitted), (1000, 1000))
             normal.assert_progress()
@@ -359,8 +454,14 @@ class Points(unittest.TestCase):
         self.assertLess(grown, 400 if not h.is_sanitized() else 1200)
 
     def test_two_processes_with_one_id_harm_only_each_other(self):
-        with NormalUser(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node, lease_ms=60000) as honest:
-            raws, registrations, until = [Raw(self.cluster, "proxy1", self.node) for _ in range(2)], 0, time.monotonic() + rounds(2, 5)
+        with NormalUser(self.cluster, self.node) as normal, Point(
+            self.cluster, "honest", scope=["normal/*"], node=self.node, lease_ms=60000
+        ) as honest:
+            raws, registrations, until = (
+                [Raw(self.cluster, "proxy1", self.node) for _ in range(2)],
+                0,
+                time.monotonic() + rounds(2, 5),
+            )
             slowest = 0
             while time.monotonic() < until:
                 for raw in raws:
@@ -369,7 +470,11 @@ class Points(unittest.TestCase):
                     raw.open(SUBSCRIBE, registration("twins", scope=["other/*"]), end=False)
                     registrations += 1
                 answer, took = self.revoke(self.cluster.request_active(resource="normal/during"))
-                self.assertEqual((answer.barrier.points, answer.barrier.enforced), (1, 1), "the revocation must wait only for the honest point")
+                self.assertEqual(
+                    (answer.barrier.points, answer.barrier.enforced),
+                    (1, 1),
+                    "the revocation must wait only for the honest point",
+                )
                 slowest = max(slowest, took)
             listed = self.cluster.call("operator", "Enforcement", "ListPoints").points
             self.assertLessEqual(len([p for p in listed if p.id == "twins"]), 4)
@@ -380,8 +485,16 @@ class Points(unittest.TestCase):
             for raw in raws:
                 raw.close()
             honest.goodbye()
-            eventually("the point has left", lambda: not [p for p in self.cluster.call("operator", "Enforcement", "ListPoints").points if p.id == "honest"])
-        self.assert_others_unaffected(normal, f"{registrations} registrations under one id: revocations took {slowest:.2f} s at most, that of theirs {took:.2f} s")
+            eventually(
+                "the point has left",
+                lambda: not [
+                    p for p in self.cluster.call("operator", "Enforcement", "ListPoints").points if p.id == "honest"
+                ],
+            )
+        self.assert_others_unaffected(
+            normal,
+            f"{registrations} registrations under one id: revocations took {slowest:.2f} s at most, that of theirs {took:.2f} s",
+        )
 
     def test_a_point_that_never_confirms_delays_each_revocation_by_at_most_its_lease(self):
         n, times = rounds(300, 1000), []
@@ -403,7 +516,12 @@ class Points(unittest.TestCase):
             stub, waiting = self.cluster.stub("operator", "Grants", self.node), []
             for grant in grants:
                 began = time.monotonic()
-                call = stub.Revoke.future(messages("grants").EndRequest(request_id=str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=2), timeout=120)
+                call = stub.Revoke.future(
+                    messages("grants").EndRequest(
+                        request_id=str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=2
+                    ),
+                    timeout=120,
+                )
                 call.add_done_callback(lambda call, began=began: times.append(time.monotonic() - began))
                 waiting.append(call)
                 time.sleep(0.003)
@@ -413,13 +531,18 @@ class Points(unittest.TestCase):
         stopped.set()
         thread.join()
         eventually("all revocations are measured", lambda: len(times) == n)
-        self.assert_others_unaffected(normal, f"{n} revocations beside a mute point with a lease of 1 s: {max(times):.2f} s at most, {sorted(times)[n // 2]:.2f} s in the middle")
+        self.assert_others_unaffected(
+            normal,
+            f"{n} revocations beside a mute point with a lease of 1 s: {max(times):.2f} s at most, {sorted(times)[n // 2]:.2f} s in the middle",
+        )
         self.assertLess(max(times), 10 if not h.is_sanitized() else 30)
 
     def test_a_point_that_always_fails_or_confirms_late_affects_no_other(self):
-        with NormalUser(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node), \
-                Point(self.cluster, "failing", scope=["normal/*"], node=self.node, lease_ms=1000) as failing, \
-                Point(self.cluster, "late", scope=["normal/*"], node=self.node, user="proxy2", lease_ms=1000) as late:
+        with NormalUser(self.cluster, self.node) as normal, Point(
+            self.cluster, "honest", scope=["normal/*"], node=self.node
+        ), Point(self.cluster, "failing", scope=["normal/*"], node=self.node, lease_ms=1000) as failing, Point(
+            self.cluster, "late", scope=["normal/*"], node=self.node, user="proxy2", lease_ms=1000
+        ) as late:
             late.acknowledges = False
 
             def lags(revision, wants_report=False):
@@ -432,7 +555,10 @@ class Points(unittest.TestCase):
                 failing.fail(grant, "x" * 256)
                 with refused(self, grpc.StatusCode.ABORTED, "failing"):
                     self.revoke(grant)
-                receipts = {r.point: r for r in self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id).receipts}
+                receipts = {
+                    r.point: r
+                    for r in self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id).receipts
+                }
                 self.assertEqual((receipts["honest"].level, receipts["failing"].level), (ENFORCED, FAILED))
             answer, _ = self.revoke(self.cluster.request_active(resource="normal/unrelated"))
             self.assertEqual(answer.barrier.outcome, messages("grant").OUTCOME_ENFORCED)
@@ -444,12 +570,15 @@ class Points(unittest.TestCase):
     def test_a_scoped_enforcer_sees_nothing_outside_its_scope(self):
         mine, theirs = [self.cluster.request_active(resource=resource) for resource in ("web/shop", "db/secret")]
         wide = self.cluster.request_active(resource="web/*")
-        call = lambda service, method, **fields: self.cluster.call("webproxy", service, method, timeout=30, **fields)  # noqa: E731
+        call = lambda service, method, **fields: self.cluster.call(
+            "webproxy", service, method, timeout=30, **fields
+        )  # noqa: E731
         denied, missing = grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.NOT_FOUND
         watch = self.cluster.watch("webproxy", self.node, progress_ms=100)
         next(watch)
-        with Point(self.cluster, "web", scope=["web/*"], user="webproxy", node=self.node) as web, \
-                Point(self.cluster, "db", scope=["db/*"], node=self.node):
+        with Point(self.cluster, "web", scope=["web/*"], user="webproxy", node=self.node) as web, Point(
+            self.cluster, "db", scope=["db/*"], node=self.node
+        ):
             eventually("the point has the grants of its scope", lambda: mine.id in web.grants and wide.id in web.grants)
             self.assertNotIn(theirs.id, web.grants)
             self.assertEqual(call("Grants", "Get", grant_id=mine.id).grant.id, mine.id)
@@ -459,7 +588,10 @@ class Points(unittest.TestCase):
             answer, _ = self.revoke(theirs)
             for code, attempt in [
                 (missing, lambda: call("Grants", "Get", grant_id=theirs.id)),
-                (denied, lambda: call("Grants", "Check", subject=principal("dev1"), resource="db/secret", action="read")),
+                (
+                    denied,
+                    lambda: call("Grants", "Check", subject=principal("dev1"), resource="db/secret", action="read"),
+                ),
                 (denied, lambda: call("Enforcement", "ListPoints")),
                 (missing, lambda: call("Enforcement", "GetBarrier", grant_id=theirs.id)),
                 (missing, lambda: call("Enforcement", "GetBarrier", barrier=answer.barrier.id)),
@@ -475,7 +607,13 @@ class Points(unittest.TestCase):
             self.revoke(mine)
             for item in watch:
                 event = item.event
-                self.assertFalse(event.HasField("point") or event.HasField("session") or event.HasField("bulk_revocation") or event.HasField("roles"), event)
+                self.assertFalse(
+                    event.HasField("point")
+                    or event.HasField("session")
+                    or event.HasField("bulk_revocation")
+                    or event.HasField("roles"),
+                    event,
+                )
                 if item.WhichOneof("kind") == "event":
                     self.assertTrue(event.grant.resource.startswith("web/"), event)
                     if event.grant.id == mine.id and event.grant.state == messages("grant").REVOKED:
@@ -499,12 +637,14 @@ class Points(unittest.TestCase):
 
     def hand_over(self, leader):
         """Transfers leadership. On a busy machine, the transfer may exceed the election timeout and return ABORTED. Callers then retry."""
+
         def ask():
             if self.cluster.leader().id != leader.id:
                 return True
             with contextlib.suppress(grpc.RpcError):
                 self.cluster.call("operator", "Cluster", "TransferLeadership", leader)
             return False
+
         eventually("another node leads", ask)
 
     def test_sessions_and_uses_are_recorded_in_order_and_once_while_leaders_change(self):
@@ -518,7 +658,9 @@ class Points(unittest.TestCase):
             take = reporter.take
 
             def taking(message):
-                if message.write_result.request_id.startswith("use-"):  # Ignore the write result of the exposure report.
+                if message.write_result.request_id.startswith(
+                    "use-"
+                ):  # Ignore the write result of the exposure report.
                     results[message.write_result.request_id] = message.write_result
                 take(message)
 
@@ -534,8 +676,14 @@ class Points(unittest.TestCase):
                 time.sleep(0.005)
             eventually("all uses are answered", lambda: reporter.error or len(results) == n)
             self.assertIsNone(reporter.error)
-            point = eventually("sessions are recorded", lambda: [
-                p for p in self.cluster.call("operator", "Enforcement", "ListPoints").points if p.id == "reporter" and p.sessions == n // 10])
+            point = eventually(
+                "sessions are recorded",
+                lambda: [
+                    p
+                    for p in self.cluster.call("operator", "Enforcement", "ListPoints").points
+                    if p.id == "reporter" and p.sessions == n // 10
+                ],
+            )
             self.assertEqual(len(point), 1)
             spent = sum(result.code == 0 for result in results.values())
             self.assertEqual((spent, self.cluster.grants("operator", "Get", grant_id=grant.id).grant.uses), (n, n))
@@ -549,7 +697,10 @@ class Points(unittest.TestCase):
                 ended += len(seen[session.id]) == 2
                 if len(seen) == n and ended == n - n // 10:
                     break
-            self.assertEqual({tuple(kinds) for kinds in seen.values()}, {("EVENT_SESSION_STARTED",), ("EVENT_SESSION_STARTED", "EVENT_SESSION_ENDED")})
+            self.assertEqual(
+                {tuple(kinds) for kinds in seen.values()},
+                {("EVENT_SESSION_STARTED",), ("EVENT_SESSION_STARTED", "EVENT_SESSION_ENDED")},
+            )
         watch.cancel()
         self.node = type(self).node = self.cluster.leader()
 
@@ -557,6 +708,7 @@ class Points(unittest.TestCase):
 @short_run_has("test_message_floods_end_their_stream_or_are_throttled")
 class PointsOnCoreThread(Points):
     """Repeats the tests with edge_threads 0, where the attackers' messages and the cluster's heartbeats share a thread."""
+
     edges = "0"
 
 

@@ -33,7 +33,10 @@ def schemas():
     (made / "hello.proto").write_text(HELLO)
     run_protoc(made, made, "hello.proto")
     sys.path.insert(0, str(made))
-    return [importlib.import_module(name) for name in ("hello_pb2", "lapse.peer.v1.peer_pb2", "lapse.disk.v1.entry_pb2", "lapse.disk.v1.command_pb2")]
+    return [
+        importlib.import_module(name)
+        for name in ("hello_pb2", "lapse.peer.v1.peer_pb2", "lapse.disk.v1.entry_pb2", "lapse.disk.v1.command_pb2")
+    ]
 
 
 hello, peer, entry, command = schemas()
@@ -54,8 +57,12 @@ class Link:
         context = ssl.create_default_context(cafile=authorities)
         context.load_cert_chain(certificate, key)
         context.set_alpn_protocols(["lapse-peer/1"])
-        self.tls = context.wrap_socket(socket.create_connection(("127.0.0.1", node.peer_port), 10), server_hostname="localhost")
-        said = hello.Hello(version=2, node=thief, instance=random.getrandbits(63), directory_id=random.getrandbits(63), level=1000)
+        self.tls = context.wrap_socket(
+            socket.create_connection(("127.0.0.1", node.peer_port), 10), server_hostname="localhost"
+        )
+        said = hello.Hello(
+            version=2, node=thief, instance=random.getrandbits(63), directory_id=random.getrandbits(63), level=1000
+        )
         if like is not None:
             said.MergeFrom(like)
             said.instance = random.getrandbits(63)
@@ -85,7 +92,9 @@ class Link:
 
 def make_operator(name):
     """Returns the entry that a leader would write if an operator had given `name` the operator role."""
-    wanted = command.Command(principal=principal("operator"), set_roles=command.SetRolesCommand(member=principal(name), roles=4))
+    wanted = command.Command(
+        principal=principal("operator"), set_roles=command.SetRolesCommand(member=principal(name), roles=4)
+    )
     item = entry.Entry.Item(node=1, sequence=7, command=wanted.SerializeToString())
     return entry.Entry(version=1, time_ms=int(time.time() * 1000), items=[item]).SerializeToString()
 
@@ -96,7 +105,9 @@ class StolenCertificates(unittest.TestCase):
             self.assertIsNone(node.process.poll(), f"node {node.id} has exited")
         self.assertTrue(cluster.request_active().id)
         self.assertIn("ACTIVE", cluster.lapse("dev1", "get", grant).stdout, "its deadline is an hour away")
-        self.assertNotEqual(cluster.lapse("dev1", "cluster", "roles", "set", "user:dev2", "operator", "--yes", code=None).returncode, 0)
+        self.assertNotEqual(
+            cluster.lapse("dev1", "cluster", "roles", "set", "user:dev2", "operator", "--yes", code=None).returncode, 0
+        )
         cluster.assert_one_history()
 
     def speak(self, cluster, thief):
@@ -108,8 +119,18 @@ class StolenCertificates(unittest.TestCase):
                 for data in (make_operator("dev1"), b"no entry of ours"):
                     link = Link(cluster, thief, node, like=claims((thief, "127.0.0.1:1")))
                     term = cluster.status(node).term + later
-                    link.send(peer.APPEND, term=term, leading=True, index=link.heard.log_index, index_term=link.heard.log_term, commit=link.heard.log_index + 1,
-                              time_us=ahead_us, upper_us=ahead_us, time_era=term, entries=[peer.Frame.Entry(term=term, type=1, data=data)])
+                    link.send(
+                        peer.APPEND,
+                        term=term,
+                        leading=True,
+                        index=link.heard.log_index,
+                        index_term=link.heard.log_term,
+                        commit=link.heard.log_index + 1,
+                        time_us=ahead_us,
+                        upper_us=ahead_us,
+                        time_era=term,
+                        entries=[peer.Frame.Entry(term=term, type=1, data=data)],
+                    )
                     self.assertTrue(link.ends())
 
     def test_frames_from_a_non_member_with_a_node_certificate_are_ignored(self):
@@ -136,13 +157,23 @@ class StolenCertificates(unittest.TestCase):
             spy.tls.close()
             stolen.kill()
             cluster.nodes.remove(stolen)
-            eventually("the link is closed", lambda: [n for n in cluster.status(leader).nodes if n.id == stolen.id][0].link == "unreachable")
+            eventually(
+                "the link is closed",
+                lambda: [n for n in cluster.status(leader).nodes if n.id == stolen.id][0].link == "unreachable",
+            )
             # Claim a later log position, or the node would detect a rollback.
-            known.log_index, known.found_index, known.found_term = known.log_index + 1000, known.log_index + 1000, known.log_term
+            known.log_index, known.found_index, known.found_term = (
+                known.log_index + 1000,
+                known.log_index + 1000,
+                known.log_term,
+            )
             known.MergeFrom(claims(*[(node.id, f"127.0.0.1:{node.id}") for node in cluster.nodes]))
             term = cluster.status(leader).term
-            wrong = [dict(term=term, leading=True, index=1, index_term=1), dict(term=term + 1, leading=True, index=1, index_term=term + 1),
-                     dict(term=1 << 60, leading=True, index=1, index_term=1)]
+            wrong = [
+                dict(term=term, leading=True, index=1, index_term=1),
+                dict(term=term + 1, leading=True, index=1, index_term=term + 1),
+                dict(term=1 << 60, leading=True, index=1, index_term=1),
+            ]
             for node in cluster.nodes:
                 for fields in wrong:
                     link = Link(cluster, stolen.id, node, like=known)

@@ -28,7 +28,11 @@ def find_sources(build):
     sources = {}
     for entry in json.loads((build / "compile_commands.json").read_text(encoding="utf-8")):
         path = (build / entry["file"]).resolve()
-        if entry["output"].split("/")[0] in DIRECTORIES and path.is_relative_to(ROOT) and not path.is_relative_to(build):
+        if (
+            entry["output"].split("/")[0] in DIRECTORIES
+            and path.is_relative_to(ROOT)
+            and not path.is_relative_to(build)
+        ):
             sources[entry["output"]] = path.relative_to(ROOT)
     return sources
 
@@ -37,7 +41,9 @@ def find_references(build, sources):
     """Returns (source file, symbol, defining source files) for each reference to a function or variable in `sources`."""
     missing = [output for output in sources if not (build / output).exists()]
     if missing:
-        sys.exit(f"cannot check the calls: {len(missing)} objects are missing, such as {missing[0]}; run ninja -C {build}")
+        sys.exit(
+            f"cannot check the calls: {len(missing)} objects are missing, such as {missing[0]}; run ninja -C {build}"
+        )
     definitions, uses = collections.defaultdict(set), set()
     for line in subprocess.check_output(["nm", "-A", "-P", "-g", *sources], cwd=build, text=True).splitlines():
         output, symbol, kind = line.split()[:3]
@@ -90,10 +96,14 @@ def main():
     errors, cycles = list(check_layers(references, rules)), find_cycles(in_store)
     for cycle in cycles:
         if len(cycle) > CYCLE_MAX:
-            errors.append(f"{len(cycle)} files form a cycle, and the limit is {CYCLE_MAX}: {' '.join(sorted(map(str, cycle)))}")
+            errors.append(
+                f"{len(cycle)} files form a cycle, and the limit is {CYCLE_MAX}: {' '.join(sorted(map(str, cycle)))}"
+            )
     if errors:
         sys.exit("\n".join(errors) + "\nMove the shared function to a lower layer, or its caller to a higher one.")
-    print(f"{len(references)} references follow the layering; the largest cycle in store/ has {max(map(len, cycles), default=0)} files")
+    print(
+        f"{len(references)} references follow the layering; the largest cycle in store/ has {max(map(len, cycles), default=0)} files"
+    )
 
 
 if __name__ == "__main__":

@@ -10,10 +10,18 @@ ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
 PAGE = "docs/reference/errors.md"
 TEXT = r'((?:"(?:[^"\\]|\\.)*"\s*)+)'
-LOGGED = [re.compile(call + TEXT) for call in (
-    r"\blog_(?:warn|error)\(\s*", r"\blog_access\(LOG_(?:WARN|ERROR),\s*", r"\bpam_syslog\(\w+, LOG_WARNING,\s*",
-    # These functions and tables pass their strings to the log.
-    r"\bpoint_complain\(\w+,\s*", r"\breport_stall\(\w+,\s*", r"\[EXPIRY_\w+\] =\s*\(?")]
+LOGGED = [
+    re.compile(call + TEXT)
+    for call in (
+        r"\blog_(?:warn|error)\(\s*",
+        r"\blog_access\(LOG_(?:WARN|ERROR),\s*",
+        r"\bpam_syslog\(\w+, LOG_WARNING,\s*",
+        # These functions and tables pass their strings to the log.
+        r"\bpoint_complain\(\w+,\s*",
+        r"\breport_stall\(\w+,\s*",
+        r"\[EXPIRY_\w+\] =\s*\(?",
+    )
+]
 GIVEN = {"what", "warnings[kind]"}
 
 
@@ -43,13 +51,24 @@ def find_codes():
 
 page = read(PAGE)
 there = {*find_codes(), *(f"| `{message}` |" for message in find_log_messages())}
-rows = re.findall(r"^\| `.*?` \|", page[page.index("## Log messages"):], re.M)
-wrong = [f"{PAGE} lacks {entry}: document its meaning and the next step" for entry in sorted(there) if entry not in page]
+rows = re.findall(r"^\| `.*?` \|", page[page.index("## Log messages") :], re.M)
+wrong = [
+    f"{PAGE} lacks {entry}: document its meaning and the next step" for entry in sorted(there) if entry not in page
+]
 wrong += [f"{PAGE} has {row}, which no longer occurs in the source; remove the row" for row in rows if row not in there]
 table = read("proto/grant/reasons.c")
-reported = {*re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/enforce/common/counters.c"), re.S)[1]),
-        *(code for path in ROOT.glob("client/**/*.c")
-          for code in re.findall(r'(?:verdict = |reason = |refuse\(\w+, )"([A-Z_]+)"', path.read_text(encoding="utf-8")))}
-wrong += [f"proto/grant/reasons.c lacks {code}: add an explanation and the next step" for code in sorted(reported - {"ALLOWS", "PUBLIC"}) if f'{{"{code}",' not in table]
+reported = {
+    *re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/enforce/common/counters.c"), re.S)[1]),
+    *(
+        code
+        for path in ROOT.glob("client/**/*.c")
+        for code in re.findall(r'(?:verdict = |reason = |refuse\(\w+, )"([A-Z_]+)"', path.read_text(encoding="utf-8"))
+    ),
+}
+wrong += [
+    f"proto/grant/reasons.c lacks {code}: add an explanation and the next step"
+    for code in sorted(reported - {"ALLOWS", "PUBLIC"})
+    if f'{{"{code}",' not in table
+]
 print("\n".join(wrong) or "every error is documented")
 sys.exit(1 if wrong else 0)

@@ -16,7 +16,7 @@ def faults(text):
         guarantee = section.split()[0]
         shown = re.findall(r"^Shown by (.*)$", section, flags=re.M)
         if not shown and "**Not kept" not in section:
-            yield f"{PAGE}: {guarantee} names no test: add a line that begins with \"Shown by\""
+            yield f'{PAGE}: {guarantee} names no test: add a line that begins with "Shown by"'
         for part in "; ".join(shown).split("; "):
             file, *tests = re.findall(r"`([^`]+)`", part) or [None]
             if file is None:
@@ -25,8 +25,11 @@ def faults(text):
                 yield f"{PAGE}: {guarantee}: {file} does not exist, or none of its tests is listed"
                 continue
             code = (ROOT / file).read_text(encoding="utf-8")
-            yield from (f"{PAGE}: {guarantee}: {file} has no test {test}" for test in tests
-                        if not re.search(rf"(def |Test\(\w+, |'){re.escape(test)}\b", code))
+            yield from (
+                f"{PAGE}: {guarantee}: {file} has no test {test}"
+                for test in tests
+                if not re.search(rf"(def |Test\(\w+, |'){re.escape(test)}\b", code)
+            )
 
 
 found = (ROOT / PAGE).read_text(encoding="utf-8")
@@ -35,6 +38,9 @@ if len(re.findall(r"^## G\d", found, flags=re.M)) != 10:
     wrong.append(f"{PAGE} must have a section for each of G1 to G10")
 libraft = set(re.findall(r"`(\w+)` \|$", (ROOT / "docs/internals/libraft.md").read_text(encoding="utf-8"), flags=re.M))
 tested = set(re.findall(r"Test\(libraft, (\w+)", (ROOT / "tests/unit/raft/test_libraft.c").read_text(encoding="utf-8")))
-wrong += [f"docs/internals/libraft.md and tests/unit/raft/test_libraft.c: {name} is only in one of them" for name in sorted(libraft ^ tested)]
+wrong += [
+    f"docs/internals/libraft.md and tests/unit/raft/test_libraft.c: {name} is only in one of them"
+    for name in sorted(libraft ^ tested)
+]
 print("\n".join(wrong) or "each guarantee's tests exist")
 sys.exit(1 if wrong else 0)

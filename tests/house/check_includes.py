@@ -10,7 +10,10 @@ import sys
 
 ARCHITECTURE = "docs/ARCHITECTURE.md"
 ARCHITECTURE_LINES_MAX = 200
-GENERATED_DIRECTORIES = {"proto", "proto/lapse/v1"}  # The C files of these directories are generated, and may exist only in the build directory.
+GENERATED_DIRECTORIES = {
+    "proto",
+    "proto/lapse/v1",
+}  # The C files of these directories are generated, and may exist only in the build directory.
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.M)
 
 
@@ -19,8 +22,10 @@ def read_table(path, first_title, is_required=True):
     table = re.search(rf"^\| {re.escape(first_title)} \|.*\n.*\n((?:\|.*\n?)+)", path.read_text(encoding="utf-8"), re.M)
     if not table and is_required:
         sys.exit(f'{path} has no table whose first column is "{first_title}"')
-    return [[[name.rstrip("/") for name in re.findall(r"`([^`]+)`", cell)] for cell in line.strip("|").split("|")]
-            for line in (table[1].splitlines() if table else [])]
+    return [
+        [[name.rstrip("/") for name in re.findall(r"`([^`]+)`", cell)] for cell in line.strip("|").split("|")]
+        for line in (table[1].splitlines() if table else [])
+    ]
 
 
 def is_within(name, directory):
@@ -45,7 +50,9 @@ class Rules:
         self.directories = {}
         for top in self.top_directories:
             has_subdirectories = any((root / top).glob("*/**/*.[ch]"))
-            self.directories |= {row[0][0]: row[-1] for row in read_table(root / readme_of(top), "Directory", has_subdirectories)}
+            self.directories |= {
+                row[0][0]: row[-1] for row in read_table(root / readme_of(top), "Directory", has_subdirectories)
+            }
         self.library_users = {row[0][0]: row[1] for row in read_table(overview, "Library header")}
         self.forbidden_headers = {path: row[1] for row in read_table(overview, "Code without I/O") for path in row[0]}
 

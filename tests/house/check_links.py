@@ -40,14 +40,18 @@ def faults(page):
 
 
 def source_faults(source):
-    for name, anchor in re.findall(r"(docs/design/[\w-]+\.md)(?:#([\w-]+))?", source.read_text(encoding="utf-8", errors="replace")):
+    for name, anchor in re.findall(
+        r"(docs/design/[\w-]+\.md)(?:#([\w-]+))?", source.read_text(encoding="utf-8", errors="replace")
+    ):
         if not (ROOT / name).exists():
             yield f"{source.relative_to(ROOT)}: {name}: file not found"
         elif anchor and anchor not in anchors(ROOT / name):
             yield f"{source.relative_to(ROOT)}: {name}#{anchor}: heading not found"
 
 
-sources = sorted(path for directory in SOURCE_DIRECTORIES for path in (ROOT / directory).rglob("*") if path.suffix in SOURCE_SUFFIXES)
+sources = sorted(
+    path for directory in SOURCE_DIRECTORIES for path in (ROOT / directory).rglob("*") if path.suffix in SOURCE_SUFFIXES
+)
 wrong = [fault for pattern in PAGES for page in sorted(ROOT.glob(pattern)) for fault in faults(page)]
 wrong += [fault for source in sources for fault in source_faults(source)]
 print("\n".join(wrong) or "all links are valid")

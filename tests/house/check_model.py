@@ -15,7 +15,9 @@ MODEL = pathlib.Path(sys.argv[1]).resolve() if len(sys.argv) == 2 else sys.exit(
 
 
 def run(folder, *command):
-    return subprocess.run(command, cwd=folder, check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+    return subprocess.run(
+        command, cwd=folder, check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ).stdout
 
 
 def build(folder):

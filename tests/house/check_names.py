@@ -7,8 +7,10 @@ import pathlib
 import re
 import sys
 
-RETIRED = set("""anew asked asks authorities authority began crowd door doors doubt doubted knock lapsed nobody outlook patience
-                 promise promises prospect sender senders stranger strangers sweep""".split())
+RETIRED = set(
+    """anew asked asks authorities authority began crowd door doors doubt doubted knock lapsed nobody outlook patience
+                 promise promises prospect sender senders stranger strangers sweep""".split()
+)
 
 # For each kind of name: the files that declare it, and a pattern whose first group is the name.
 DECLARATIONS = [
@@ -22,7 +24,9 @@ DECLARATIONS = [
 
 def find_problems(root):
     for kind, globs, pattern in DECLARATIONS:
-        names = [(path, name) for glob in globs for path in root.glob(glob) for name in re.findall(pattern, path.read_text())]
+        names = [
+            (path, name) for glob in globs for path in root.glob(glob) for name in re.findall(pattern, path.read_text())
+        ]
         if not names:
             yield f"found no {kind} in {', '.join(globs)}; update DECLARATIONS"
         for path, name in names:

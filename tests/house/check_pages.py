@@ -40,7 +40,13 @@ def faults():
     for name, text in files.items():
         if name not in ("licences.txt", "preact.js") and re.search(r"https?://(?!www\.w3\.org/2000/svg)", text):
             yield f"{name}: contains an external URL"
-    checked = subprocess.run(["node", "--experimental-vm-modules", "--no-warnings", "-e", PARSE], input=json.dumps(scripts), capture_output=True, text=True, check=True)
+    checked = subprocess.run(
+        ["node", "--experimental-vm-modules", "--no-warnings", "-e", PARSE],
+        input=json.dumps(scripts),
+        capture_output=True,
+        text=True,
+        check=True,
+    )
     yield from checked.stdout.splitlines()
 
 

@@ -19,20 +19,34 @@ LOOP, CAPTURES_OUTPUT = re.compile(r"\b(until|while)\b"), re.compile(rf"^ *\w+=\
 
 
 def steps(document):
-    return [textwrap.dedent(block) for block in re.findall(r"^ *```bash\n(.*?)^ *```$", document.read_text(), re.M | re.S)]
+    return [
+        textwrap.dedent(block) for block in re.findall(r"^ *```bash\n(.*?)^ *```$", document.read_text(), re.M | re.S)
+    ]
 
 
 def fault_of(step, directory):
     """Runs a step. Returns a description of its defect, or None if it has none."""
-    shell = subprocess.Popen(["/bin/bash", "-uc", step], cwd=directory, env={"PATH": str(directory)}, stdin=subprocess.DEVNULL,
-                             stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, start_new_session=True)
+    shell = subprocess.Popen(
+        ["/bin/bash", "-uc", step],
+        cwd=directory,
+        env={"PATH": str(directory)},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.PIPE,
+        text=True,
+        start_new_session=True,
+    )
     try:
         errors = shell.communicate(timeout=TIMEOUT_S)[1]
     except subprocess.TimeoutExpired:
         os.killpg(shell.pid, 9)
         shell.communicate()
         return "never times out"
-    return "continues although a command printed nothing" if CAPTURES_OUTPUT.search(step) and (shell.returncode == 0 or not errors) else None
+    return (
+        "continues although a command printed nothing"
+        if CAPTURES_OUTPUT.search(step) and (shell.returncode == 0 or not errors)
+        else None
+    )
 
 
 def main():

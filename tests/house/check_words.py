@@ -36,8 +36,18 @@ RETIRED = {
 # Correct uses: for each file, the phrases in which a match is accepted. A phrase that no longer occurs is an error.
 ALLOWED = {
     # The former names in the list of renames.
-    "CHANGELOG.md": ["`#/doors`", "`DOOR_TESTED`", "`DoorReport.door`", "`Event.door`", "`Refusal.stranger`",
-                     "`[door NAME]`", "`door`", "`doors`", "`scim_strangers_total`", "Doors ("],
+    "CHANGELOG.md": [
+        "`#/doors`",
+        "`DOOR_TESTED`",
+        "`DoorReport.door`",
+        "`Event.door`",
+        "`Refusal.stranger`",
+        "`[door NAME]`",
+        "`door`",
+        "`doors`",
+        "`scim_strangers_total`",
+        "Doors (",
+    ],
     # SQL column definitions.
     "tests/e2e/databases/test_connect.py": ["(a text)"],
     "tests/e2e/databases/test_proxy_attacks.py": ["(a text)"],
@@ -67,7 +77,9 @@ def find_matches(name):
 
 
 def list_files(*pathspecs):
-    listing = subprocess.run(["git", "ls-files", "-z", "--", *pathspecs], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True)
+    listing = subprocess.run(
+        ["git", "ls-files", "-z", "--", *pathspecs], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True
+    )
     return [name for name in listing.stdout.split("\0") if name and name not in WORD_LISTS]
 
 

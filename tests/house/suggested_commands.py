@@ -18,7 +18,10 @@ STRING = r'"(?:[^"\\\n]|\\.)*"'
 # Comments and character literals are matched only to skip them. A string continues across macros; those other than PRI* count as values.
 C_PARTS = re.compile(rf"/\*.*?\*/|'(?:[^'\\]|\\.)'|({STRING}(?:[\s\\]*(?:[A-Z][A-Za-z0-9_]*[\s\\]*)?{STRING})*)", re.S)
 # A command ends at the end of the string, the line, the quotation or the clause.
-COMMAND = re.compile(rf"""(: +|[`("]|^ *|\$ |(?<= )){PROGRAM} ((?=[a-z]|--)(?:'[^'\n]*'|(?<=\s)"[^"\n]*"|(?![.,:?](?:\s|$))[^`()";\n|<>&#\\])*)""", re.M)
+COMMAND = re.compile(
+    rf"""(: +|[`("]|^ *|\$ |(?<= )){PROGRAM} ((?=[a-z]|--)(?:'[^'\n]*'|(?<=\s)"[^"\n]*"|(?![.,:?](?:\s|$))[^`()";\n|<>&#\\])*)""",
+    re.M,
+)
 MACRO = re.compile(rf"^#define (\w+) ({STRING})$", re.M)
 
 
@@ -33,19 +36,34 @@ def find_strings():
             code = re.sub(r'(?<=" )[A-Z_]+', lambda name: macros.get(name[0], name[0]), code)
             for strings in filter(None, C_PARTS.findall(code)):
                 parts = re.findall(rf"{STRING}|\w+", strings)
-                text = "".join(part[1:-1] if part[0] == '"' else "u" if part.startswith("PRI") else "%s" for part in parts)
+                text = "".join(
+                    part[1:-1] if part[0] == '"' else "u" if part.startswith("PRI") else "%s" for part in parts
+                )
                 yield path, text.replace('\\"', '"').replace("\\n", "\n").replace("\\r", "\n")
     for path in sorted((ROOT / "client/console/pages").glob("*.js")):
         code = re.sub(r"^\s*(//|/?\*).*", "", path.read_text(encoding="utf-8"), flags=re.M)
-        yield path, re.sub(r"\$\{[^{}]*\}", "%s", code).replace("<code>", "`").replace("'lapse ", "`lapse ").replace("'", "`")
-    yield ROOT / "dist/monitoring/lapse-alerts.yml", (ROOT / "dist/monitoring/lapse-alerts.yml").read_text(encoding="utf-8")
+        yield path, re.sub(r"\$\{[^{}]*\}", "%s", code).replace("<code>", "`").replace("'lapse ", "`lapse ").replace(
+            "'", "`"
+        )
+    yield ROOT / "dist/monitoring/lapse-alerts.yml", (ROOT / "dist/monitoring/lapse-alerts.yml").read_text(
+        encoding="utf-8"
+    )
     for path in [ROOT / "README.md", *sorted(set(ROOT.glob("docs/**/*.md")) - set(ROOT.glob("docs/design/*.md")))]:
-        yield path, "\n".join(re.findall(r"`lapsed? [^`\n]*`", path.read_text(encoding="utf-8")))  # other tests run their blocks
+        yield path, "\n".join(
+            re.findall(r"`lapsed? [^`\n]*`", path.read_text(encoding="utf-8"))
+        )  # other tests run their blocks
 
 
 for source, content in find_strings():
     for before, command in COMMAND.findall(content):
         kind = "whole" if before.startswith(":") else "part" if before in ("`", "(", '"') else "prose"
         words = [word.strip("'\"") for word in re.findall(r"""'[^']*'|"[^"]*"|\S+""", command.removesuffix("..."))]
-        words = [word.split("%")[0] if re.match(r"--[a-z]", word) else "?" if re.search(r"%|\.\.|[$]|^[A-Z{]", word) else word for word in words]
+        words = [
+            word.split("%")[0]
+            if re.match(r"--[a-z]", word)
+            else "?"
+            if re.search(r"%|\.\.|[$]|^[A-Z{]", word)
+            else word
+            for word in words
+        ]
         print(source.relative_to(ROOT), kind, *words, sep="\t")

@@ -21,19 +21,25 @@ SCRIPTS = {
     "skips-a-case": "echo \"test_a ... skipped 'frobnicator is missing'\"; echo 'OK (skipped=1)'",
 }
 MESON_OPTIONS = "option('unit', type: 'boolean')\n" + "".join(
-    f"option('{name}', type: 'feature')\n" for name in re.findall(r"option\('(\w+)', type: 'feature'", (ROOT / "meson_options.txt").read_text()))
+    f"option('{name}', type: 'feature')\n"
+    for name in re.findall(r"option\('(\w+)', type: 'feature'", (ROOT / "meson_options.txt").read_text())
+)
 
 
 def run(program, *arguments):
     env = {name: value for name, value in os.environ.items() if not name.startswith("LAPSE_")}
-    return subprocess.run([program, *arguments], env=env, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    return subprocess.run(
+        [program, *arguments], env=env, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
+    )
 
 
 class Arguments(unittest.TestCase):
     def test_the_list_has_every_suite_and_explains_what_it_needs(self):
         result = run(ROOT / "scripts/test", "--list")
         self.assertEqual(result.returncode, 0, result.stdout)
-        declared = re.findall(r"^suite (\S+) +(\S+) +'(.*?)' +'(.*?)' ?(.*)$", (ROOT / "tests/suites.sh").read_text(), re.M)
+        declared = re.findall(
+            r"^suite (\S+) +(\S+) +'(.*?)' +'(.*?)' ?(.*)$", (ROOT / "tests/suites.sh").read_text(), re.M
+        )
         self.assertIn("unit", [suite[0] for suite in declared])
         for name, runs_in, needs, description, script in declared:
             self.assertIn(runs_in, ("default", "--all"))
@@ -108,37 +114,67 @@ class ScriptSuites(Project):
 class MesonSuites(Project):
     def declare_tests(self, *tests, project="project('lapse')\n"):
         (self.root / "meson_options.txt").write_text(MESON_OPTIONS)
-        (self.root / "meson.build").write_text(project + "".join(
-            f"test('{script}', find_program('./{script}'), suite: {suites})\n" for script, suites in tests))
+        (self.root / "meson.build").write_text(
+            project
+            + "".join(f"test('{script}', find_program('./{script}'), suite: {suites})\n" for script, suites in tests)
+        )
 
     def test_suites_are_selected_and_skips_are_counted(self):
         self.declare("e2e default build A", "house default build B", "peers --all build C")
-        self.declare_tests(("passes", ["e2e", "once"]), ("skips", ["house"]), ("skips-a-case", ["house"]), ("fails", ["peers"]),
-                           ("fails", ["e2e", "long"]))
-        self.expect("scripts/test", 0, "1 passed, 0 failed, 2 skipped", "SKIPPED: skips: .*frobnicator", "SKIPPED: skips-a-case: .*frobnicator")
+        self.declare_tests(
+            ("passes", ["e2e", "once"]),
+            ("skips", ["house"]),
+            ("skips-a-case", ["house"]),
+            ("fails", ["peers"]),
+            ("fails", ["e2e", "long"]),
+        )
+        self.expect(
+            "scripts/test",
+            0,
+            "1 passed, 0 failed, 2 skipped",
+            "SKIPPED: skips: .*frobnicator",
+            "SKIPPED: skips-a-case: .*frobnicator",
+        )
         self.expect(".ci/run", 1, "1 passed, 2 failed, 0 skipped")
         self.expect("scripts/test --suite peers", 1, "0 passed, 1 failed, 0 skipped", "FAILED: fails")
 
     def test_an_empty_suite_and_a_test_without_a_suite_fail(self):
         self.declare("e2e default build A", "house default build B")
         self.declare_tests(("passes", ["e2e"]), ("fails", ["once"]), ("skips", []))
-        self.expect("scripts/test", 1, "1 passed, 2 failed, 0 skipped", "FAILED: house: .* has no tests", "belong to no suite.*fails.*skips")
+        self.expect(
+            "scripts/test",
+            1,
+            "1 passed, 2 failed, 0 skipped",
+            "FAILED: house: .* has no tests",
+            "belong to no suite.*fails.*skips",
+        )
 
     def test_each_mode_uses_the_right_builds(self):
         self.declare(*(f"{name} default {'tools' if name == 'unit' else 'build'} A" for name in ("unit", "sim", "e2e")))
-        self.declare_tests(project="""project('lapse', 'c')
+        self.declare_tests(
+            project="""project('lapse', 'c')
             alias_target('checked', custom_target(output: 'checked.out', command: 'true', capture: true))
             foreach name, suites : {'unit': 'unit', 'sim G1': 'sim', 'e2e': 'e2e', 'once': ['e2e', 'once'], 'long': ['e2e', 'once', 'long']}
               test(name, find_program('./records'), args: [meson.project_build_root(), name], suite: suites)
             endforeach
-            """)
+            """
+        )
         log = self.root / "recorded"
         for arguments, expected in {
             "--suite unit": ["build-sanitize unit"],
             "--fast": ["build unit", "build sim G1 --seeds 20", "build e2e", "build once"],
             "": ["build sim G1", "build e2e", "build once", "build-sanitize unit", "build-sanitize sim G1 --seeds 5"],
-            "--all": ["build unit", "build sim G1", "build sim G1 --seeds 400", "build e2e", "build once", "build long",
-                      "build-sanitize-clang unit", "build-sanitize-clang sim G1 --seeds 5", "build-sanitize-clang e2e"],
+            "--all": [
+                "build unit",
+                "build sim G1",
+                "build sim G1 --seeds 400",
+                "build e2e",
+                "build once",
+                "build long",
+                "build-sanitize-clang unit",
+                "build-sanitize-clang sim G1 --seeds 5",
+                "build-sanitize-clang e2e",
+            ],
         }.items():
             with self.subTest(arguments):
                 log.write_text("")

@@ -24,13 +24,21 @@ MACHINE = "machine1"
 SANDBOX_IMAGE = "localhost/lapse-test-busybox:1"
 CGROUPS = pathlib.Path("/sys/fs/cgroup")
 # These settings are not namespaced, and the kubelet changes them unless they already have these values.
-KUBELET_SYSCTLS = {"kernel/panic": 10, "kernel/panic_on_oops": 1, "vm/overcommit_memory": 1, "vm/panic_on_oom": 0,
-                   "kernel/keys/root_maxkeys": 1000000, "kernel/keys/root_maxbytes": 25000000}
+KUBELET_SYSCTLS = {
+    "kernel/panic": 10,
+    "kernel/panic_on_oops": 1,
+    "vm/overcommit_memory": 1,
+    "vm/panic_on_oom": 0,
+    "kernel/keys/root_maxkeys": 1000000,
+    "kernel/keys/root_maxbytes": 25000000,
+}
 WAIT_TIMEOUT_S = 300
 
 
 def run(*args, check=True, input=""):
-    done = subprocess.run([str(arg) for arg in args], input=input, capture_output=True, text=True, timeout=2 * WAIT_TIMEOUT_S)
+    done = subprocess.run(
+        [str(arg) for arg in args], input=input, capture_output=True, text=True, timeout=2 * WAIT_TIMEOUT_S
+    )
     if check and done.returncode != 0:
         raise AssertionError(f"{' '.join(done.args)} exited with {done.returncode}:\n{done.stdout}{done.stderr}")
     return done
@@ -65,8 +73,14 @@ def _cgroup_v1_hierarchies():
 
 
 def _create_cgroups():
-    parents = [CGROUPS] if _is_cgroup_v2() else [CGROUPS / controllers.removeprefix("name=") / path.lstrip("/")
-                                                 for controllers, path in _cgroup_v1_hierarchies().items()]
+    parents = (
+        [CGROUPS]
+        if _is_cgroup_v2()
+        else [
+            CGROUPS / controllers.removeprefix("name=") / path.lstrip("/")
+            for controllers, path in _cgroup_v1_hierarchies().items()
+        ]
+    )
     for parent in parents:
         cgroup = parent / f"lapse-kubernetes-{os.getpid()}"
         cgroup.mkdir()
@@ -89,10 +103,20 @@ def _mount_cgroups():
         (CGROUPS / "init").mkdir()  # A cgroup that delegates controllers must not contain processes.
         for pid in set((CGROUPS / "cgroup.procs").read_text().split()):
             (CGROUPS / "init/cgroup.procs").write_text(pid)
-        (CGROUPS / "cgroup.subtree_control").write_text(" ".join("+" + name for name in (CGROUPS / "cgroup.controllers").read_text().split()))
+        (CGROUPS / "cgroup.subtree_control").write_text(
+            " ".join("+" + name for name in (CGROUPS / "cgroup.controllers").read_text().split())
+        )
     for controllers in _cgroup_v1_hierarchies():
         options = "none," + controllers if controllers.startswith("name=") else controllers
-        run("mount", "--mkdir", "--types=cgroup", "--options", options, "none", CGROUPS / controllers.removeprefix("name="))
+        run(
+            "mount",
+            "--mkdir",
+            "--types=cgroup",
+            "--options",
+            options,
+            "none",
+            CGROUPS / controllers.removeprefix("name="),
+        )
 
 
 def isolate():
@@ -102,14 +126,32 @@ def isolate():
     directory, cgroups = tempfile.mkdtemp(prefix="lapse-kubernetes-"), list(_create_cgroups())
     # The shell is the first process, because that process must reap orphans. It enters the cgroups before it creates their namespace.
     script = 'for cgroup in $CGROUPS; do echo 0 >"$cgroup/cgroup.procs"; done; exec unshare --cgroup bash -c \'"$@"; exit\' - "$@"'
-    child = subprocess.Popen(["unshare", "--net", "--mount", "--uts", "--ipc", "--pid", "--kill-child", "--mount-proc",
-                              "bash", "-ec", script, "-", sys.executable, *sys.argv],
-                             env={**os.environ, "LAPSE_KUBERNETES_DIR": directory, "CGROUPS": " ".join(map(str, cgroups))})
+    child = subprocess.Popen(
+        [
+            "unshare",
+            "--net",
+            "--mount",
+            "--uts",
+            "--ipc",
+            "--pid",
+            "--kill-child",
+            "--mount-proc",
+            "bash",
+            "-ec",
+            script,
+            "-",
+            sys.executable,
+            *sys.argv,
+        ],
+        env={**os.environ, "LAPSE_KUBERNETES_DIR": directory, "CGROUPS": " ".join(map(str, cgroups))},
+    )
     for number in signal.SIGINT, signal.SIGTERM:
         signal.signal(number, lambda *_: child.kill())
     code = child.wait()
     for cgroup in cgroups:
-        eventually(f"{cgroup} is removed", lambda: run("find", cgroup, "-type", "d", "-delete", check=False).returncode == 0)
+        eventually(
+            f"{cgroup} is removed", lambda: run("find", cgroup, "-type", "d", "-delete", check=False).returncode == 0
+        )
     shutil.rmtree(directory)
     sys.exit(code)
 
@@ -127,12 +169,24 @@ class Kubernetes:
         self._start_containerd(images)
         eventually("the API server is ready", lambda: kubectl("get", "--raw=/readyz", check=False).returncode == 0)
         self._start_kubelet()
-        for name, options in (("kube-scheduler", []), ("kube-controller-manager", [
-                "--service-account-private-key-file=tokens.key", "--root-ca-file=admin.crt", "--flex-volume-plugin-dir=plugins"])):
+        for name, options in (
+            ("kube-scheduler", []),
+            (
+                "kube-controller-manager",
+                [
+                    "--service-account-private-key-file=tokens.key",
+                    "--root-ca-file=admin.crt",
+                    "--flex-volume-plugin-dir=plugins",
+                ],
+            ),
+        ):
             self._start(name, "--kubeconfig=kubeconfig", "--secure-port=0", "--leader-elect=false", *options)
         self._start_dns()
         threading.Thread(target=self._retain_logs, daemon=True).start()
-        eventually("the machine is ready", lambda: kubectl("wait", "--for=condition=Ready", "node", MACHINE, check=False).returncode == 0)
+        eventually(
+            "the machine is ready",
+            lambda: kubectl("wait", "--for=condition=Ready", "node", MACHINE, check=False).returncode == 0,
+        )
 
     def _write(self, name, content):
         path = self.dir / name
@@ -160,30 +214,80 @@ class Kubernetes:
         run("mount", "--make-rshared", "/")
         run("hostname", MACHINE)
         # Without a fixed MAC address, the address of the bridge would change when pods are deleted.
-        run("ip", "-batch", "-", input="link set lo up\nlink add pods address 02:00:0a:f4:00:01 up type bridge\n"
-                                       f"address add {GATEWAY}/24 dev pods\nroute add default dev pods\n")
+        run(
+            "ip",
+            "-batch",
+            "-",
+            input="link set lo up\nlink add pods address 02:00:0a:f4:00:01 up type bridge\n"
+            f"address add {GATEWAY}/24 dev pods\nroute add default dev pods\n",
+        )
 
     def _start_api_server(self):
         """One self-signed certificate identifies the API server and all of its clients."""
-        run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-noenc", "-keyout", "admin.key", "-out", "admin.crt",
-            "-subj", "/CN=admin/O=system:masters", "-addext", "subjectAltName=IP:127.0.0.1")
+        run(
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "rsa:2048",
+            "-noenc",
+            "-keyout",
+            "admin.key",
+            "-out",
+            "admin.crt",
+            "-subj",
+            "/CN=admin/O=system:masters",
+            "-addext",
+            "subjectAltName=IP:127.0.0.1",
+        )
         run("openssl", "genrsa", "-out", "tokens.key")
-        self._write("kubeconfig", {
-            "apiVersion": "v1", "kind": "Config", "current-context": "test",
-            "clusters": [{"name": "test", "cluster": {"server": API_SERVER, "certificate-authority": "admin.crt"}}],
-            "users": [{"name": "test", "user": {"client-certificate": "admin.crt", "client-key": "admin.key"}}],
-            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}).chmod(0o600)
+        self._write(
+            "kubeconfig",
+            {
+                "apiVersion": "v1",
+                "kind": "Config",
+                "current-context": "test",
+                "clusters": [{"name": "test", "cluster": {"server": API_SERVER, "certificate-authority": "admin.crt"}}],
+                "users": [{"name": "test", "user": {"client-certificate": "admin.crt", "client-key": "admin.key"}}],
+                "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            },
+        ).chmod(0o600)
         self._start("etcd", "--data-dir=etcd", "--unsafe-no-fsync")
-        self._start("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", f"--advertise-address={GATEWAY}", "--authorization-mode=RBAC",
-                    "--service-cluster-ip-range=10.96.0.0/24", "--client-ca-file=admin.crt", "--tls-cert-file=admin.crt",
-                    "--tls-private-key-file=admin.key", "--kubelet-client-certificate=admin.crt", "--kubelet-client-key=admin.key",
-                    "--kubelet-preferred-address-types=InternalIP", f"--service-account-issuer={API_SERVER}",
-                    "--service-account-key-file=tokens.key", "--service-account-signing-key-file=tokens.key")
+        self._start(
+            "kube-apiserver",
+            "--etcd-servers=http://127.0.0.1:2379",
+            f"--advertise-address={GATEWAY}",
+            "--authorization-mode=RBAC",
+            "--service-cluster-ip-range=10.96.0.0/24",
+            "--client-ca-file=admin.crt",
+            "--tls-cert-file=admin.crt",
+            "--tls-private-key-file=admin.key",
+            "--kubelet-client-certificate=admin.crt",
+            "--kubelet-client-key=admin.key",
+            "--kubelet-preferred-address-types=InternalIP",
+            f"--service-account-issuer={API_SERVER}",
+            "--service-account-key-file=tokens.key",
+            "--service-account-signing-key-file=tokens.key",
+        )
 
     def _start_containerd(self, images):
-        self._write("cni/pods.conflist", {"cniVersion": "0.4.0", "name": "pods", "plugins": [
-            {"type": "bridge", "bridge": "pods", "ipam": {"type": "host-local", "subnet": f"{GATEWAY[:-1]}0/24", "gateway": GATEWAY}}]})
-        self._write("containerd.toml", f"""
+        self._write(
+            "cni/pods.conflist",
+            {
+                "cniVersion": "0.4.0",
+                "name": "pods",
+                "plugins": [
+                    {
+                        "type": "bridge",
+                        "bridge": "pods",
+                        "ipam": {"type": "host-local", "subnet": f"{GATEWAY[:-1]}0/24", "gateway": GATEWAY},
+                    }
+                ],
+            },
+        )
+        self._write(
+            "containerd.toml",
+            f"""
             version = 2
             [plugins."io.containerd.internal.v1.opt"]
             path = "{self.dir}/opt"
@@ -194,39 +298,70 @@ class Kubernetes:
             [plugins."io.containerd.grpc.v1.cri".cni]
             bin_dir = "/usr/lib/cni"
             conf_dir = "{self.dir}/cni"
-            """)
+            """,
+        )
         self._start("containerd", "--config=containerd.toml")
         eventually("containerd responds", lambda: run("ctr", "version", check=False).returncode == 0)
         for image in images:
             run("ctr", "--namespace=k8s.io", "images", "import", image)
 
     def _start_kubelet(self):
-        self._write("kubelet.json", {
-            "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
-            "authentication": {"x509": {"clientCAFile": "admin.crt"}}, "volumePluginDir": str(self.dir / "plugins"),
-            "clusterDomain": "cluster.local", "clusterDNS": [GATEWAY], "syncFrequency": "10s",
-            # The kubelet does not own this machine, so it must neither manage its resources nor react to a shortage of them.
-            "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "evictionHard": {"memory.available": "0%"}, "failSwapOn": False,
-            "failCgroupV1": False, "imageGCHighThresholdPercent": 100, "makeIPTablesUtilChains": False, "oomScoreAdj": 0})
+        self._write(
+            "kubelet.json",
+            {
+                "apiVersion": "kubelet.config.k8s.io/v1beta1",
+                "kind": "KubeletConfiguration",
+                "authentication": {"x509": {"clientCAFile": "admin.crt"}},
+                "volumePluginDir": str(self.dir / "plugins"),
+                "clusterDomain": "cluster.local",
+                "clusterDNS": [GATEWAY],
+                "syncFrequency": "10s",
+                # The kubelet does not own this machine, so it must neither manage its resources nor react to a shortage of them.
+                "cgroupsPerQOS": False,
+                "enforceNodeAllocatable": [],
+                "evictionHard": {"memory.available": "0%"},
+                "failSwapOn": False,
+                "failCgroupV1": False,
+                "imageGCHighThresholdPercent": 100,
+                "makeIPTablesUtilChains": False,
+                "oomScoreAdj": 0,
+            },
+        )
         self._start("kubelet", "--config=kubelet.json", "--kubeconfig=kubeconfig", f"--node-ip={GATEWAY}")
 
     def _start_dns(self):
         (self.dir / "hosts").mkdir()
-        self._start("dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--local=/#/", "--bind-interfaces",
-                    f"--listen-address={GATEWAY}", f"--hostsdir={self.dir}/hosts")
+        self._start(
+            "dnsmasq",
+            "--no-daemon",
+            "--conf-file=/dev/null",
+            "--no-resolv",
+            "--no-hosts",
+            "--local=/#/",
+            "--bind-interfaces",
+            f"--listen-address={GATEWAY}",
+            f"--hostsdir={self.dir}/hosts",
+        )
         threading.Thread(target=self._publish_endpoints, daemon=True).start()
 
     def _publish_endpoints(self):
         """Publishes the ready endpoints of all Services under the names that a cluster's DNS server gives them."""
         slices = {}
         while True:
-            with subprocess.Popen(["kubectl", "get", "--raw=/apis/discovery.k8s.io/v1/endpointslices?watch=true"], stdout=subprocess.PIPE) as watch:
+            with subprocess.Popen(
+                ["kubectl", "get", "--raw=/apis/discovery.k8s.io/v1/endpointslices?watch=true"], stdout=subprocess.PIPE
+            ) as watch:
                 for event in map(json.loads, watch.stdout):
                     metadata = event["object"]["metadata"]
-                    domain = f"{metadata['labels']['kubernetes.io/service-name']}.{metadata['namespace']}.svc.cluster.local"
+                    domain = (
+                        f"{metadata['labels']['kubernetes.io/service-name']}.{metadata['namespace']}.svc.cluster.local"
+                    )
                     endpoints = [] if event["type"] == "DELETED" else event["object"]["endpoints"] or []
-                    slices[metadata["uid"]] = "".join(f"{endpoint['addresses'][0]} {endpoint['hostname']}.{domain}\n"
-                                                      for endpoint in endpoints if "hostname" in endpoint and endpoint["conditions"]["ready"])
+                    slices[metadata["uid"]] = "".join(
+                        f"{endpoint['addresses'][0]} {endpoint['hostname']}.{domain}\n"
+                        for endpoint in endpoints
+                        if "hostname" in endpoint and endpoint["conditions"]["ready"]
+                    )
                     self._write("hosts.new", "".join(slices.values())).rename(self.dir / "hosts/pods")
 
     def _retain_logs(self):
@@ -241,19 +376,49 @@ class Kubernetes:
 
     def log_lines(self):
         """Returns the output of all present and past containers, ordered by time. Each line starts with the time and the pod."""
-        return sorted(f"{line[:23]} {log.name.split('_')[0]} {line.split(' ', 3)[-1]}"
-                      for log in pathlib.Path("/var/log/retained").iterdir() for line in log.read_text().splitlines())
+        return sorted(
+            f"{line[:23]} {log.name.split('_')[0]} {line.split(' ', 3)[-1]}"
+            for log in pathlib.Path("/var/log/retained").iterdir()
+            for line in log.read_text().splitlines()
+        )
 
     def create_volumes(self, count):
         """Creates local PersistentVolumes of the storage class "local". Unlike hostPath volumes, they are subject to fsGroup."""
-        items = [{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "local"},
-                  "provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}]
+        items = [
+            {
+                "apiVersion": "storage.k8s.io/v1",
+                "kind": "StorageClass",
+                "metadata": {"name": "local"},
+                "provisioner": "kubernetes.io/no-provisioner",
+                "volumeBindingMode": "WaitForFirstConsumer",
+            }
+        ]
         for name in (f"volume{i}" for i in range(count)):
             (self.dir / name).mkdir()
-            items.append({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": {
-                "storageClassName": "local", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "10Gi"},
-                "local": {"path": str(self.dir / name)}, "nodeAffinity": {"required": {"nodeSelectorTerms": [
-                    {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [MACHINE]}]}]}}}})
+            items.append(
+                {
+                    "apiVersion": "v1",
+                    "kind": "PersistentVolume",
+                    "metadata": {"name": name},
+                    "spec": {
+                        "storageClassName": "local",
+                        "accessModes": ["ReadWriteOnce"],
+                        "capacity": {"storage": "10Gi"},
+                        "local": {"path": str(self.dir / name)},
+                        "nodeAffinity": {
+                            "required": {
+                                "nodeSelectorTerms": [
+                                    {
+                                        "matchExpressions": [
+                                            {"key": "kubernetes.io/hostname", "operator": "In", "values": [MACHINE]}
+                                        ]
+                                    }
+                                ]
+                            }
+                        },
+                    },
+                }
+            )
         kubectl("create", "--filename=-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
 
     def volume_path(self, claim):

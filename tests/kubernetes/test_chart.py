@@ -35,8 +35,14 @@ VALUES = {
     "storage": {"className": "local"},
     "config": {"raft": {"segment-bytes": 4194304}},
     "backup": {"enabled": True, "keep": 1, "schedule": "0 0 29 2 *", "storage": {"className": "local"}},
-    "agents": {"reports": {"namespace": "shop", "scope": ["web/*"], "maps": "[map health]\nmatch.path = /health\npublic = yes\n",
-                           "config": {"http": {"proxy": "nginx"}}}},
+    "agents": {
+        "reports": {
+            "namespace": "shop",
+            "scope": ["web/*"],
+            "maps": "[map health]\nmatch.path = /health\npublic = yes\n",
+            "config": {"http": {"proxy": "nginx"}},
+        }
+    },
 }
 
 
@@ -68,11 +74,16 @@ def status():
 
 def node_ids():
     """Returns the node ID of each pod."""
-    return {pod: int(node["id"]) for node in status()["nodes"] for pod in PODS if node["address"] == f"{host(pod)}:7401"}
+    return {
+        pod: int(node["id"]) for node in status()["nodes"] for pod in PODS if node["address"] == f"{host(pod)}:7401"
+    }
 
 
 def leader_pod():
-    return eventually("a leader", lambda: next((pod for pod, id in node_ids().items() if id == int(status().get("leader_id", 0))), None))
+    return eventually(
+        "a leader",
+        lambda: next((pod for pod, id in node_ids().items() if id == int(status().get("leader_id", 0))), None),
+    )
 
 
 def issue_secret(name, principal, namespace="lapse"):
@@ -81,9 +92,22 @@ def issue_secret(name, principal, namespace="lapse"):
         old.unlink()
     run("lapse", "pki", "issue", principal, "--name", name, *(["--host", host(1)] if "/node/" in principal else []))
     files = {"tls.crt": f"{name}.pem", "tls.key": f"{name}.key", "ca.crt": "ca.pem"}
-    kubectl("apply", "--filename=-", input=json.dumps({
-        "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": {"name": name, "namespace": namespace},
-        "data": {key: base64.b64encode(pathlib.Path("pki", file).read_bytes()).decode() for key, file in files.items()}}))
+    kubectl(
+        "apply",
+        "--filename=-",
+        input=json.dumps(
+            {
+                "apiVersion": "v1",
+                "kind": "Secret",
+                "type": "kubernetes.io/tls",
+                "metadata": {"name": name, "namespace": namespace},
+                "data": {
+                    key: base64.b64encode(pathlib.Path("pki", file).read_bytes()).decode()
+                    for key, file in files.items()
+                },
+            }
+        ),
+    )
     return ssl.PEM_cert_to_DER_cert(pathlib.Path(f"pki/{name}.pem").read_text())
 
 
@@ -106,23 +130,45 @@ def delete_pod(pod, *options):
     """Waits until the pod is created again. kubectl's own wait can hang if that happens quickly."""
     uid = get("pod", pod)["metadata"]["uid"]
     kubectl("delete", "pod", pod, "--wait=false", *options)
-    eventually(f"{pod} is created again", lambda: kubectl("get", "pod", pod, "--output=jsonpath={.metadata.uid}", check=False).stdout not in ("", uid))
+    eventually(
+        f"{pod} is created again",
+        lambda: kubectl("get", "pod", pod, "--output=jsonpath={.metadata.uid}", check=False).stdout not in ("", uid),
+    )
 
 
 def await_empty_volume(pod):
-    eventually(f"pod {pod} waits", lambda: "waiting for lapsed init" in kubectl("logs", f"lapse-{pod}", check=False).stdout)
+    eventually(
+        f"pod {pod} waits", lambda: "waiting for lapsed init" in kubectl("logs", f"lapse-{pod}", check=False).stdout
+    )
 
 
 def check(resource, revision=0):
     """Returns the sidecar's decision."""
-    query = {"subject": "user:dev1", "resource": resource, "action": "read", **({"revision": revision} if revision else {})}
-    request = urllib.request.Request(f"http://127.0.0.1:{AGENT_PORT}/v1/check", json.dumps(query).encode(), {"Content-Type": "application/json"})
+    query = {
+        "subject": "user:dev1",
+        "resource": resource,
+        "action": "read",
+        **({"revision": revision} if revision else {}),
+    }
+    request = urllib.request.Request(
+        f"http://127.0.0.1:{AGENT_PORT}/v1/check", json.dumps(query).encode(), {"Content-Type": "application/json"}
+    )
     with urllib.request.urlopen(request, timeout=30) as response:
         return json.load(response)
 
 
 def request(resource, **options):
-    return lapse("dev1", "request", "--resource", resource, "--action=read", "--duration=1h", "--reason=test", "--output=id", **options)
+    return lapse(
+        "dev1",
+        "request",
+        "--resource",
+        resource,
+        "--action=read",
+        "--duration=1h",
+        "--reason=test",
+        "--output=id",
+        **options,
+    )
 
 
 def revoke(grant):
@@ -138,7 +184,9 @@ class Load:
     def __init__(self, test):
         self.test, self.stop, self.errors = test, threading.Event(), []
         self.writes = self.failed_writes = self.checks = 0
-        self.threads = [threading.Thread(target=self._repeat, args=step) for step in ((self._write, 0.3), (self._check, 0.02))]
+        self.threads = [
+            threading.Thread(target=self._repeat, args=step) for step in ((self._write, 0.3), (self._check, 0.02))
+        ]
 
     def _repeat(self, step, pause_s):
         while not self.stop.wait(pause_s):
@@ -195,7 +243,11 @@ class Load:
         self.stop.set()
         for thread in self.threads:
             thread.join()
-        print(f"{self.writes} writes, {self.failed_writes} failed writes, {self.checks} checks, {len(self.errors)} errors ... ", end="", flush=True)
+        print(
+            f"{self.writes} writes, {self.failed_writes} failed writes, {self.checks} checks, {len(self.errors)} errors ... ",
+            end="",
+            flush=True,
+        )
         if error is None:
             self.test.assertEqual(self.errors[:5], [])
             self.test.assertGreater(self.checks, 0)
@@ -208,18 +260,28 @@ class Load:
         for pod in PODS:
             listed = lapse("operator", "list", "--output=json", f"--endpoints={host(pod)}:7400").stdout
             states = {grant["id"]: grant["state"].upper() for grant in map(json.loads, listed.splitlines())}
-            lost |= {id: states.get(id) for id, possible in cls.possible_states.items() if states.get(id) not in possible}
+            lost |= {
+                id: states.get(id) for id, possible in cls.possible_states.items() if states.get(id) not in possible
+            }
         return lost
 
 
 class Rendering(unittest.TestCase):
     def test_invalid_values_are_rejected_with_their_name(self):
-        for setting, message in {"trustDomain=": "trustDomain is not set", "trustDomain=Example Org": "trustDomain",
-                                 "image.repository=": "image.repository is not set", "replicas=5": "replicas", "backup.keep=0": "keep",
-                                 "image.repository=localhost:5000/lapse-node:1": "move it to image.tag",
-                                 "tls.certManager.enabled=true": "issuerRef.name is not set", "config.node.id=1": "config.node",
-                                 "config.listen.peer=0.0.0.0:1": "requires port 7401", "config.listen.login=false": "login",
-                                 "init.recoveryKey=-----BEGIN PRIVATE KEY-----": "recoveryKey", "agents.web.namespace=shop": "scope"}.items():
+        for setting, message in {
+            "trustDomain=": "trustDomain is not set",
+            "trustDomain=Example Org": "trustDomain",
+            "image.repository=": "image.repository is not set",
+            "replicas=5": "replicas",
+            "backup.keep=0": "keep",
+            "image.repository=localhost:5000/lapse-node:1": "move it to image.tag",
+            "tls.certManager.enabled=true": "issuerRef.name is not set",
+            "config.node.id=1": "config.node",
+            "config.listen.peer=0.0.0.0:1": "requires port 7401",
+            "config.listen.login=false": "login",
+            "init.recoveryKey=-----BEGIN PRIVATE KEY-----": "recoveryKey",
+            "agents.web.namespace=shop": "scope",
+        }.items():
             with self.subTest(setting):
                 done = helm("template", "--set", setting, check=False)
                 self.assertNotEqual(done.returncode, 0)
@@ -227,9 +289,17 @@ class Rendering(unittest.TestCase):
 
     def test_cert_manager_fills_every_secret_that_a_pod_mounts(self):
         objects = render("tls.certManager.enabled=true", "tls.certManager.issuerRef.name=lapse", "tls.highestNodeId=4")
-        self.assertEqual({item["spec"]["secretName"]: item["spec"]["uris"] for (kind, _), item in objects.items() if kind == "Certificate"},
-                         {**{f"lapse-node-{id}": [f"spiffe://example.org/lapse/node/{id}"] for id in (1, 2, 3, 4)},
-                          **{f"lapse-{name}": [f"spiffe://example.org/workload/{name}"] for name in ("backup", "agent-reports")}})
+        self.assertEqual(
+            {
+                item["spec"]["secretName"]: item["spec"]["uris"]
+                for (kind, _), item in objects.items()
+                if kind == "Certificate"
+            },
+            {
+                **{f"lapse-node-{id}": [f"spiffe://example.org/lapse/node/{id}"] for id in (1, 2, 3, 4)},
+                **{f"lapse-{name}": [f"spiffe://example.org/workload/{name}"] for name in ("backup", "agent-reports")},
+            },
+        )
 
     def test_prometheus_accepts_the_alert_rules(self):
         rules = render("monitoring.enabled=true")["PrometheusRule", "lapse-alerts"]["spec"]
@@ -244,9 +314,13 @@ class Installation(unittest.TestCase):
     def setUpClass(cls):
         cls.kubernetes = Kubernetes(DIRECTORY, [pathlib.Path(os.environ["LAPSE_IMAGES"], "images.tar")])
         cls.kubernetes.create_volumes(12)
-        os.environ.update(PATH=f"{BUILD}/client:{BUILD}/node:{os.environ['PATH']}", LAPSE_CA_FILE="pki/ca.pem",
-                          LAPSE_CERTIFICATE="pki/operator.pem", LAPSE_KEY="pki/operator.key",
-                          LAPSE_ENDPOINTS=",".join(f"{host(pod)}:7400" for pod in PODS))
+        os.environ.update(
+            PATH=f"{BUILD}/client:{BUILD}/node:{os.environ['PATH']}",
+            LAPSE_CA_FILE="pki/ca.pem",
+            LAPSE_CERTIFICATE="pki/operator.pem",
+            LAPSE_KEY="pki/operator.key",
+            LAPSE_ENDPOINTS=",".join(f"{host(pod)}:7400" for pod in PODS),
+        )
         for namespace in "lapse", "shop":
             kubectl("create", "namespace", namespace)
             kubectl("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
@@ -264,8 +338,18 @@ class Installation(unittest.TestCase):
     def run(self, result):
         super().run(result)
         if not result.wasSuccessful():
-            print(kubectl("get", "pods,pvc", "--all-namespaces").stdout, kubectl("events", "--all-namespaces", "--types=Warning").stdout)
-            print(*(line for line in self.kubernetes.log_lines() if not re.search("INFO +(changed|answered|denied|grant ended) ", line)), sep="\n")
+            print(
+                kubectl("get", "pods,pvc", "--all-namespaces").stdout,
+                kubectl("events", "--all-namespaces", "--types=Warning").stdout,
+            )
+            print(
+                *(
+                    line
+                    for line in self.kubernetes.log_lines()
+                    if not re.search("INFO +(changed|answered|denied|grant ended) ", line)
+                ),
+                sep="\n",
+            )
 
     def assert_refused(self, message, *args):
         done = lapse_nodes(*args, check=False)
@@ -275,7 +359,9 @@ class Installation(unittest.TestCase):
     def lose_volumes(self, *pods):
         """Kills the nodes, erases their volumes, and waits until the pods run again."""
         for pod in pods:
-            container = get("pod", f"lapse-{pod}")["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
+            container = get("pod", f"lapse-{pod}")["status"]["containerStatuses"][0]["containerID"].removeprefix(
+                "containerd://"
+            )
             run("ctr", "--namespace=k8s.io", "tasks", "kill", "--signal=STOP", container)
             shutil.rmtree(self.kubernetes.volume_path(f"data-lapse-{pod}") / "data")
             run("ctr", "--namespace=k8s.io", "tasks", "kill", "--signal=KILL", container)
@@ -285,7 +371,10 @@ class Installation(unittest.TestCase):
 
     def test_01_anti_affinity_allows_one_node_on_a_machine(self):
         helm("install", "--set=antiAffinity.enabled=true")
-        eventually("two pods are unschedulable", lambda: kubectl("get", "pods", "--output=json").stdout.count("match pod anti-affinity rules") == 2)
+        eventually(
+            "two pods are unschedulable",
+            lambda: kubectl("get", "pods", "--output=json").stdout.count("match pod anti-affinity rules") == 2,
+        )
         run("helm", "uninstall", "lapse")
         kubectl("wait", "--for=delete", "pods", "--all", "--timeout=2m")
 
@@ -296,28 +385,59 @@ class Installation(unittest.TestCase):
         self.assert_refused("already created", "init")
         self.assert_refused("needs no replacement", "replace", 1)
         self.assert_refused("the nodes are running", "run", 1, "--version")
-        for member, *role in (("user/dev1", "requester"), ("user/oncall", "approver"), ("workload/backup", "operator"),
-                              ("workload/agent-reports", "enforcer", "--scope=web/*")):
+        for member, *role in (
+            ("user/dev1", "requester"),
+            ("user/oncall", "approver"),
+            ("workload/backup", "operator"),
+            ("workload/agent-reports", "enforcer", "--scope=web/*"),
+        ):
             lapse("operator", "cluster", "roles", "set", f"spiffe://example.org/{member}", *role)
 
     def test_03_sidecar_enforces_approval_and_revocation(self):
         deployment = yaml.safe_load((ROOT / "dist/kubernetes/agent.yaml").read_text())
         pod = deployment["spec"]["template"]["spec"]
-        pod["initContainers"][0]["image"], pod["containers"][0]["image"] = "localhost/lapse-test-enforcement:1", SANDBOX_IMAGE
+        pod["initContainers"][0]["image"], pod["containers"][0]["image"] = (
+            "localhost/lapse-test-enforcement:1",
+            SANDBOX_IMAGE,
+        )
         kubectl("create", "--filename=-", input=json.dumps(deployment))
         kubectl("rollout", "status", "--namespace=shop", "deployment/reports", "--timeout=5m")
-        forward = subprocess.Popen(["kubectl", "port-forward", "--namespace=shop", "deployment/reports", str(AGENT_PORT)], stdout=subprocess.DEVNULL)
+        forward = subprocess.Popen(
+            ["kubectl", "port-forward", "--namespace=shop", "deployment/reports", str(AGENT_PORT)],
+            stdout=subprocess.DEVNULL,
+        )
         self.addClassCleanup(forward.wait)
         self.addClassCleanup(forward.kill)
         eventually("the port is forwarded", lambda: f":{AGENT_PORT}" in run("ss", "-ltn").stdout)
 
         def decisions(resource, revision=0):
             """Sends a check from the application's container of each pod."""
-            query = json.dumps({"subject": "user:dev1", "resource": resource, "action": "read", **({"revision": revision} if revision else {})})
-            return [json.loads(kubectl("exec", "--namespace=shop", item["metadata"]["name"], "--container=reports", "--", "/busybox", "wget", "-qO-",
-                                       "--header=Content-Type: application/json", f"--post-data={query}",
-                                       f"http://127.0.0.1:{AGENT_PORT}/v1/check").stdout)["permit"]
-                    for item in get("pods", "--namespace=shop")["items"]]
+            query = json.dumps(
+                {
+                    "subject": "user:dev1",
+                    "resource": resource,
+                    "action": "read",
+                    **({"revision": revision} if revision else {}),
+                }
+            )
+            return [
+                json.loads(
+                    kubectl(
+                        "exec",
+                        "--namespace=shop",
+                        item["metadata"]["name"],
+                        "--container=reports",
+                        "--",
+                        "/busybox",
+                        "wget",
+                        "-qO-",
+                        "--header=Content-Type: application/json",
+                        f"--post-data={query}",
+                        f"http://127.0.0.1:{AGENT_PORT}/v1/check",
+                    ).stdout
+                )["permit"]
+                for item in get("pods", "--namespace=shop")["items"]
+            ]
 
         for resource in "web/granted", "web/revoked":
             grant = request(resource).stdout.strip()
@@ -334,10 +454,13 @@ class Installation(unittest.TestCase):
         for name, namespace, count in ("lapse-nodes", "lapse", 3), ("lapse-agent-reports", "shop", 2):
             monitor = objects["PodMonitor", name]["spec"]
             selector = ",".join(f"{key}={value}" for key, value in monitor["selector"]["matchLabels"].items())
-            targets = [f"http://{pod['status']['podIP']}:{port['containerPort']}/metrics"
-                       for pod in get("pods", "--namespace", namespace, "--selector", selector)["items"]
-                       for container in pod["spec"]["containers"] + pod["spec"].get("initContainers", [])
-                       for port in container.get("ports", []) if port["name"] == monitor["podMetricsEndpoints"][0]["port"]]
+            targets = [
+                f"http://{pod['status']['podIP']}:{port['containerPort']}/metrics"
+                for pod in get("pods", "--namespace", namespace, "--selector", selector)["items"]
+                for container in pod["spec"]["containers"] + pod["spec"].get("initContainers", [])
+                for port in container.get("ports", [])
+                if port["name"] == monitor["podMetricsEndpoints"][0]["port"]
+            ]
             self.assertEqual(len(targets), count)
             for target in targets:
                 with urllib.request.urlopen(target, timeout=30) as response:
@@ -348,7 +471,10 @@ class Installation(unittest.TestCase):
             for options in [], ["--force", "--grace-period=0"]:
                 pod = f"lapse-{leader_pod()}"
                 delete_pod(pod, *options)
-                eventually(f"{pod} is ready", lambda: kubectl("wait", "--for=condition=Ready", "pod", pod, check=False).returncode == 0)
+                eventually(
+                    f"{pod} is ready",
+                    lambda: kubectl("wait", "--for=condition=Ready", "pod", pod, check=False).returncode == 0,
+                )
                 await_rollout()
 
     def test_06_rolling_upgrade_under_load(self):
@@ -356,7 +482,10 @@ class Installation(unittest.TestCase):
         with Load(self):
             helm("upgrade")
             await_rollout()
-        self.assertEqual({get("pod", f"lapse-{pod}")["spec"]["containers"][0]["image"] for pod in PODS}, {"localhost/lapse-test-node:2"})
+        self.assertEqual(
+            {get("pod", f"lapse-{pod}")["spec"]["containers"][0]["image"] for pod in PODS},
+            {"localhost/lapse-test-node:2"},
+        )
         key = self.kubernetes.volume_path("data-lapse-1") / "data/audit.key"
         self.assertEqual(key.stat().st_mode & 0o777, 0o660, "fsGroup was not applied")
 
@@ -364,18 +493,35 @@ class Installation(unittest.TestCase):
         with Load(self):
             before = [get("pod", f"lapse-{pod}")["status"]["containerStatuses"][0]["containerID"] for pod in PODS]
             renewed = {pod: issue_secret(f"lapse-node-{pod}", f"lapse/node/{pod}") for pod in PODS}
-            eventually("the nodes serve the new certificates", lambda: {pod: served_certificate(pod) for pod in PODS} == renewed)
-            self.assertEqual([get("pod", f"lapse-{pod}")["status"]["containerStatuses"][0]["containerID"] for pod in PODS], before)
+            eventually(
+                "the nodes serve the new certificates",
+                lambda: {pod: served_certificate(pod) for pod in PODS} == renewed,
+            )
+            self.assertEqual(
+                [get("pod", f"lapse-{pod}")["status"]["containerStatuses"][0]["containerID"] for pod in PODS], before
+            )
 
     def test_08_leader_loses_its_volume_under_load(self):
         pod, cluster = leader_pod(), status()["cluster"]
         with Load(self):
             self.lose_volumes(pod)
             other = pod % 3 + 1
-            eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": f"lapse-{other}"}})
-            eventually("the budget is used", lambda: get("poddisruptionbudget", "lapse")["status"]["disruptionsAllowed"] == 0)
-            self.assertIn("disruption budget", kubectl("create", f"--raw=/api/v1/namespaces/lapse/pods/lapse-{other}/eviction", "--filename=-",
-                                                       input=eviction, check=False).stderr)
+            eviction = json.dumps(
+                {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": f"lapse-{other}"}}
+            )
+            eventually(
+                "the budget is used", lambda: get("poddisruptionbudget", "lapse")["status"]["disruptionsAllowed"] == 0
+            )
+            self.assertIn(
+                "disruption budget",
+                kubectl(
+                    "create",
+                    f"--raw=/api/v1/namespaces/lapse/pods/lapse-{other}/eviction",
+                    "--filename=-",
+                    input=eviction,
+                    check=False,
+                ).stderr,
+            )
             self.assert_refused("already created", "init")
             self.assert_refused("create the Secret lapse-node-4", "replace", pod)
             issue_secret("lapse-node-4", "lapse/node/4")
@@ -390,7 +536,9 @@ class Installation(unittest.TestCase):
             issue_secret(f"lapse-node-{id}", f"lapse/node/{id}")
         with Load(self):
             self.lose_volumes(pod)
-            with subprocess.Popen([ROOT / "dist/helm/lapse-nodes", "replace", str(pod)], stdout=subprocess.PIPE, text=True) as interrupted:
+            with subprocess.Popen(
+                [ROOT / "dist/helm/lapse-nodes", "replace", str(pod)], stdout=subprocess.PIPE, text=True
+            ) as interrupted:
                 self.assertTrue(any(line.startswith("persistentvolumeclaim") for line in interrupted.stdout))
                 interrupted.kill()
             lapse_nodes("replace", pod)
@@ -430,8 +578,17 @@ class Installation(unittest.TestCase):
         kubectl("scale", "statefulset/lapse", "--replicas=0")
         kubectl("wait", "--for=jsonpath={.status.replicas}=0", "statefulset/lapse", "--timeout=2m")
         self.assert_refused("missing", "run", 1, "inspect", "/backups/missing")
-        lapse_nodes("run", 1, "restore", "--from", backup, f"--node-id={ids[1]}", f"--address={host(1)}:7401", "--data-dir=/var/lib/lapse/data",
-                    "--keep-grants")
+        lapse_nodes(
+            "run",
+            1,
+            "restore",
+            "--from",
+            backup,
+            f"--node-id={ids[1]}",
+            f"--address={host(1)}:7401",
+            "--data-dir=/var/lib/lapse/data",
+            "--keep-grants",
+        )
         kubectl("scale", "statefulset/lapse", "--replicas=3")
         lapse("operator", "cluster", "status", "--voters=1", "--timeout=3m")
         lapse("operator", "cluster", "open", "--recovery-key=recovery/recovery.key", "--old-nodes-stopped")

@@ -31,11 +31,24 @@ BEGIN = 1797912700.0
 PAUSE = f"{BEGIN + 30} 0.731 1\n"
 
 
-def test(name, result="OK", code=None, failed="test_a_day", said="AssertionError: never happened: a leader", begin=BEGIN):
+def test(
+    name, result="OK", code=None, failed="test_a_day", said="AssertionError: never happened: a leader", begin=BEGIN
+):
     """Returns meson's log record for a test that ran for one minute."""
-    output = "" if result == "OK" else f"FAIL: {failed} (__main__.Days.{failed})\nTraceback (most recent call last):\n{said}\n"
-    return {"name": f"lapse:{name}", "result": result, "starttime": begin, "duration": 60.0, "returncode": code or int(result != "OK"), "stdout": "",
-            "stderr": output}
+    output = (
+        ""
+        if result == "OK"
+        else f"FAIL: {failed} (__main__.Days.{failed})\nTraceback (most recent call last):\n{said}\n"
+    )
+    return {
+        "name": f"lapse:{name}",
+        "result": result,
+        "starttime": begin,
+        "duration": 60.0,
+        "returncode": code or int(result != "OK"),
+        "stdout": "",
+        "stderr": output,
+    }
 
 
 GOOD, BAD = test("unit / store"), test("e2e / pam", "FAIL")
@@ -56,19 +69,28 @@ class Runner(unittest.TestCase):
         for logbase, noted in ("testlog", tests), ("testlog-again", [again]):
             (self.build / f"{logbase}.json").write_text("".join(json.dumps(one) + "\n" for one in noted))
         (self.build / "tests/pauses/planted").write_text(pauses)
-        done = subprocess.run([RUN, self.build, "testlog", "--num-processes", "4", "-t", "5"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              env={**os.environ, "PATH": f"{self.build}/bin:{os.environ['PATH']}"})
+        done = subprocess.run(
+            [RUN, self.build, "testlog", "--num-processes", "4", "-t", "5"],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            env={**os.environ, "PATH": f"{self.build}/bin:{os.environ['PATH']}"},
+        )
         self.said = done.stdout
         self.calls = (self.build / "calls").read_text().splitlines()
         return done.returncode, self.said.splitlines()[-1]
 
     def assert_final(self, code, *tests, **fields):
         n = sum(one["result"] != "OK" for one in tests)
-        self.assertEqual(self.run_tests(*tests, **fields), (code, f"{len(tests) - n} passed, {n} failed, 0 skipped"), self.said)
+        self.assertEqual(
+            self.run_tests(*tests, **fields), (code, f"{len(tests) - n} passed, {n} failed, 0 skipped"), self.said
+        )
         self.assertEqual(len(self.calls), 1, "nothing is run again")
 
     def test_a_cluster_test_that_failed_during_a_machine_pause_is_rerun_alone(self):
-        self.assertEqual(self.run_tests(GOOD, BAD, test("e2e / audit", "SKIP")), (0, "2 passed, 0 failed, 1 skipped"), self.said)
+        self.assertEqual(
+            self.run_tests(GOOD, BAD, test("e2e / audit", "SKIP")), (0, "2 passed, 0 failed, 1 skipped"), self.said
+        )
         self.assertRegex(self.calls[1], "--logbase testlog-again --timeout-multiplier=5 --suite=e2e pam$")
         self.assertRegex(self.said, r'"pam" failed while the machine was paused, and passed alone')
         self.assertIn("CPU 1 was paused for 0.7 s", self.said)
@@ -93,15 +115,22 @@ class Runner(unittest.TestCase):
                 (self.build / "calls").unlink()
 
     def test_a_broken_guarantee_is_never_excused(self):
-        for fields in ({"failed": "test_G5_no_check_begun_after_the_return_permits"}, {"failed": "test_a_download_ends_with_its_grant"},
-                       {"said": "AssertionError: 200 != 403 : G5: a request after an enforced revocation passed"},
-                       {"said": "AssertionError: G2 broken: digests {1, 2} at revision 7"}):
+        for fields in (
+            {"failed": "test_G5_no_check_begun_after_the_return_permits"},
+            {"failed": "test_a_download_ends_with_its_grant"},
+            {"said": "AssertionError: 200 != 403 : G5: a request after an enforced revocation passed"},
+            {"said": "AssertionError: G2 broken: digests {1, 2} at revision 7"},
+        ):
             with self.subTest(**fields):
                 self.assert_final(3, GOOD, test("e2e / pam", "FAIL", **fields))
                 (self.build / "calls").unlink()
 
     def test_a_crash_is_never_excused(self):
-        for output in "node 2 exited -11", "lapse: can't happen: n > 0 (store/store.c:7)", "==7==ERROR: AddressSanitizer: heap-use-after-free":
+        for output in (
+            "node 2 exited -11",
+            "lapse: can't happen: n > 0 (store/store.c:7)",
+            "==7==ERROR: AddressSanitizer: heap-use-after-free",
+        ):
             with self.subTest(said=output):
                 self.assert_final(3, GOOD, test("e2e / pam", "FAIL", said=output))
                 (self.build / "calls").unlink()
@@ -110,7 +139,7 @@ class Runner(unittest.TestCase):
         self.assert_final(1, GOOD, test("e2e / pam", "TIMEOUT", code=-15))
 
     def test_a_run_that_meson_refused_has_failed(self):
-        (self.build / "bin/meson").write_text("#!/bin/sh\necho no >\"$3/calls\"\nexit 1\n")
+        (self.build / "bin/meson").write_text('#!/bin/sh\necho no >"$3/calls"\nexit 1\n')
         self.assertEqual(self.run_tests(GOOD), (1, "0 passed, 1 failed, 0 skipped"), self.said)
 
     def test_a_run_that_tests_nothing_has_failed(self):

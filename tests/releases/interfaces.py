@@ -36,7 +36,9 @@ def list_definitions(schema):
             for field in message.field:
                 label = "repeated " if field.label == field.LABEL_REPEATED else ""
                 kind = field.type_name or descriptor_pb2.FieldDescriptorProto.Type.Name(field.type)
-                oneof = f" in oneof {message.oneof_decl[field.oneof_index].name}" if field.HasField("oneof_index") else ""
+                oneof = (
+                    f" in oneof {message.oneof_decl[field.oneof_index].name}" if field.HasField("oneof_index") else ""
+                )
                 packed = f" packed={field.options.packed}" if field.options.HasField("packed") else ""
                 found[f"{name}.{field.name}"] = f"{label}{kind} = {field.number}{oneof}{packed}"
             add_types(name, message.nested_type, message.enum_type)
@@ -45,15 +47,20 @@ def list_definitions(schema):
         add_types(file.package, file.message_type, file.enum_type)
         for service in file.service:
             for method in service.method:
-                found[f"{file.package}.{service.name}.{method.name}"] = (
-                    f"({'stream ' * method.client_streaming}{method.input_type}) returns ({'stream ' * method.server_streaming}{method.output_type})")
+                found[
+                    f"{file.package}.{service.name}.{method.name}"
+                ] = f"({'stream ' * method.client_streaming}{method.input_type}) returns ({'stream ' * method.server_streaming}{method.output_type})"
     return found
 
 
 def find_schema_breaks(released, current):
     """Returns one sentence for each definition of the FileDescriptorSet `released` that `current` has removed or changed."""
     now = list_definitions(current)
-    return [f"{name} was {was}, and is now {now.get(name, 'missing')}" for name, was in list_definitions(released).items() if now.get(name) != was]
+    return [
+        f"{name} was {was}, and is now {now.get(name, 'missing')}"
+        for name, was in list_definitions(released).items()
+        if now.get(name) != was
+    ]
 
 
 def write_abi(path):
@@ -61,10 +68,27 @@ def write_abi(path):
     with tempfile.TemporaryDirectory() as installed:
         for header in HEADERS:
             shutil.copy(header, installed)
-        run("abidw", "--headers-dir", installed, "--exported-interfaces-only", "--drop-private-types", "--drop-undefined-syms", "--no-corpus-path",
-            "--no-comp-dir-path", "--no-show-locs", "--short-locs", "--no-elf-needed", "--no-parameter-names", "--out-file", path, LIBRARY)
+        run(
+            "abidw",
+            "--headers-dir",
+            installed,
+            "--exported-interfaces-only",
+            "--drop-private-types",
+            "--drop-undefined-syms",
+            "--no-corpus-path",
+            "--no-comp-dir-path",
+            "--no-show-locs",
+            "--short-locs",
+            "--no-elf-needed",
+            "--no-parameter-names",
+            "--out-file",
+            path,
+            LIBRARY,
+        )
     # Without debug information, abidw lists only the symbols, and a comparison would miss every change of a type.
-    assert "<class-decl name='lapse_client_options' size-in-bits" in path.read_text(), f"{LIBRARY} has no debug information; configure the build with -Ddebug=true"
+    assert (
+        "<class-decl name='lapse_client_options' size-in-bits" in path.read_text()
+    ), f"{LIBRARY} has no debug information; configure the build with -Ddebug=true"
 
 
 def find_abi_breaks(released, current):

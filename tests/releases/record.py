@@ -46,7 +46,20 @@ def write_steps(path, steps):
 
 def request_access(cluster, resource, approve=True):
     """Returns the ID of a new grant for requester1."""
-    output = cluster.said("requester1", "request", "--resource", resource, "--action", "read", "--duration", "4h", "--reason", "recording", "--output", "json")
+    output = cluster.said(
+        "requester1",
+        "request",
+        "--resource",
+        resource,
+        "--action",
+        "read",
+        "--duration",
+        "4h",
+        "--reason",
+        "recording",
+        "--output",
+        "json",
+    )
     grant = json.loads(output)["grant"]["id"]
     if approve:
         cluster.lapse("oncall", "approve", grant, "--reason", "recording")
@@ -58,8 +71,14 @@ def add_live_state(cluster):
     for lock in cluster.query("locks"):
         if lock["kind"] == "LOCK_RESOURCE" and lock["target"] == "*":
             cluster.lapse("ops", "unlock", "resource:*", "--reason", "recording")
-    for member, role in ((SUBJECT, "requester"), ("user:oncall", "approver"), ("spiffe://example.org/workload/proxy1", "enforcer")):
-        cluster.lapse("ops", "cluster", "roles", "set", member, role, *(["--scope", "recorded/*"] if role == "enforcer" else []))
+    for member, role in (
+        (SUBJECT, "requester"),
+        ("user:oncall", "approver"),
+        ("spiffe://example.org/workload/proxy1", "enforcer"),
+    ):
+        cluster.lapse(
+            "ops", "cluster", "roles", "set", member, role, *(["--scope", "recorded/*"] if role == "enforcer" else [])
+        )
     (cluster.dir / "policy.yaml").write_text(POLICY)
     cluster.lapse("ops", "policy", "apply", cluster.dir / "policy.yaml")
     request_access(cluster, "recorded/in-snapshot")
@@ -71,6 +90,7 @@ def write_archive(path, directory, names):
         # The node generates a new signing key. It reads the file `clock` only until the machine reboots, and would then advance the cluster's
         # time by the age of the recording.
         return None if member.name in ("node1/audit.key", "node1/clock") else member
+
     with tarfile.open(path, "w:xz", format=tarfile.USTAR_FORMAT) as archive:
         for name in names:
             archive.add(directory / name, name, filter=anonymize)
@@ -91,16 +111,26 @@ def record_files(release):
         assert is_allowed(port, "recorded/in-log")
         eventually("the agent has stored a signed head", (cluster.dir / "agent/audit-head.json").exists)
         assert agent.stop() == 0
-        eventually("the agent has deregistered", lambda: all(point["id"] != "web1" for point in cluster.query("points")))
+        eventually(
+            "the agent has deregistered", lambda: all(point["id"] != "web1" for point in cluster.query("points"))
+        )
         (cluster.dir / "keys.json").write_text(cluster.said("ops", "audit", "keys"))
         (cluster.dir / "audit.jsonl").write_text(cluster.said("ops", "audit", "export"))
         (status,) = cluster.query("cluster", "status")
-        expected = {"time_s": int(status["time_ms"]) // 1000 + 10, "status": {key: status[key] for key in ("cluster", "epoch", "revision", "digest")},
-                    "queries": {query: cluster.query(*query.split()) for query in QUERIES}}
+        expected = {
+            "time_s": int(status["time_ms"]) // 1000 + 10,
+            "status": {key: status[key] for key in ("cluster", "epoch", "revision", "digest")},
+            "queries": {query: cluster.query(*query.split()) for query in QUERIES},
+        }
         assert cluster.node.kill(signal.SIGTERM) == 0
         # A node writes a snapshot only after 1 MiB of log. A backup is a snapshot file, so the backup takes its place.
-        shutil.copy(cluster.dir / "lapse.backup", cluster.node.dir / f"{int(at_backup['applied_index']):020}-{int(at_backup['term']):020}.snapshot")
-        write_archive(release / "files.tar.xz", cluster.dir, ["node1", "agent", "lapse.backup", "keys.json", "audit.jsonl"])
+        shutil.copy(
+            cluster.dir / "lapse.backup",
+            cluster.node.dir / f"{int(at_backup['applied_index']):020}-{int(at_backup['term']):020}.snapshot",
+        )
+        write_archive(
+            release / "files.tar.xz", cluster.dir, ["node1", "agent", "lapse.backup", "keys.json", "audit.jsonl"]
+        )
     (release / "expected.json").write_text(json.dumps(expected, indent=1) + "\n")
     return expected
 
@@ -120,16 +150,22 @@ def record_api(release, expected):
             cluster.lapse("ops", *query.split())
         agent, port = cluster.start_agent(endpoint)
         grant = request_access(cluster, "recorded/on-wire")
-        revision = int(expected["status"]["revision"]) + 4  # The agent has registered, and the grant was requested, approved and activated.
+        revision = (
+            int(expected["status"]["revision"]) + 4
+        )  # The agent has registered, and the grant was requested, approved and activated.
         eventually("the agent allows access", lambda: is_allowed(port, "recorded/on-wire"))
         # The agent reports the use from a timer. If that write overlapped a call, the replayed revisions could differ.
         eventually("the use is recorded", lambda: cluster.node.metric("lapse_revision") > revision)
         cluster.lapse("ops", "check", SUBJECT, "recorded/on-wire", "read")
         cluster.lapse("oncall", "lock", "subject", SUBJECT, "--reason", "recording", "--yes", code=2)
-        cluster.lapse("ops", "revoke", grant, "--reason", "recording", code=None)  # A generated exposure may match, which causes code 7.
+        cluster.lapse(
+            "ops", "revoke", grant, "--reason", "recording", code=None
+        )  # A generated exposure may match, which causes code 7.
         cluster.lapse("ops", "check", SUBJECT, "recorded/on-wire", "read", code=2)
         cluster.lapse("requester1", "get", grant)
-        cluster.lapse("oncall", "deny", request_access(cluster, "recorded/denied", approve=False), "--reason", "recording")
+        cluster.lapse(
+            "oncall", "deny", request_access(cluster, "recorded/denied", approve=False), "--reason", "recording"
+        )
         assert agent.stop() == 0
         write_steps(release / "api.jsonl.xz", wire.record_calls(relay.chunks))
 
@@ -143,17 +179,33 @@ def record_peer(release, expected, snapshot):
         else:
             cluster.start_node()
         (status,) = cluster.query("cluster", "status")
-        cluster_id = status["cluster"] + (f".{int(status['epoch']):x}" if snapshot else "")  # A restore appends the epoch.
+        cluster_id = status["cluster"] + (
+            f".{int(status['epoch']):x}" if snapshot else ""
+        )  # A restore appends the epoch.
         follower = cluster.start_follower(cluster_id)
-        relays = {node.id: wire.Relay(cluster.pki, f"node{node.id}", wire.PEER_ALPN, PEER_ADDRESSES[node.id], (node.host, node.peer_port))
-                  for node in cluster.nodes}
+        relays = {
+            node.id: wire.Relay(
+                cluster.pki, f"node{node.id}", wire.PEER_ALPN, PEER_ADDRESSES[node.id], (node.host, node.peer_port)
+            )
+            for node in cluster.nodes
+        }
         for relay in relays.values():
             cluster.stack.callback(relay.close)
         cluster.said("ops", "cluster", "add-node", 2, "{}:{}".format(*PEER_ADDRESSES[2]), node=cluster.node)
-        eventually("node 2 is a voter", lambda: {node["role"] for node in cluster.query("cluster", "status")[0]["nodes"]} == {"voter"})
+        eventually(
+            "node 2 is a voter",
+            lambda: {node["role"] for node in cluster.query("cluster", "status")[0]["nodes"]} == {"voter"},
+        )
         (status,) = cluster.query("cluster", "status")
-        eventually("node 2 has applied every entry", lambda: follower.metric("lapse_raft_applied_index") >= int(status["applied_index"]))
-        return {"cluster": cluster_id, "status": {key: status[key] for key in ("revision", "digest")}, "frames": wire.record_frames(relays[2].chunks)}
+        eventually(
+            "node 2 has applied every entry",
+            lambda: follower.metric("lapse_raft_applied_index") >= int(status["applied_index"]),
+        )
+        return {
+            "cluster": cluster_id,
+            "status": {key: status[key] for key in ("revision", "digest")},
+            "frames": wire.record_frames(relays[2].chunks),
+        }
 
 
 def main():

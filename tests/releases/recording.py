@@ -59,8 +59,14 @@ class RecordedCluster(Cluster):
 
     def make(self):
         assert FAKETIME, "faketime is not installed; run scripts/setup --tests"
-        self.stack.enter_context(unittest.mock.patch.dict(os.environ, LD_PRELOAD=FAKETIME, FAKETIME=f"{int(self.time_s - time.time()):+}",
-                                                          FAKETIME_DONT_FAKE_MONOTONIC="1"))
+        self.stack.enter_context(
+            unittest.mock.patch.dict(
+                os.environ,
+                LD_PRELOAD=FAKETIME,
+                FAKETIME=f"{int(self.time_s - time.time()):+}",
+                FAKETIME_DONT_FAKE_MONOTONIC="1",
+            )
+        )
         self.pki = Pki(self.dir / "pki")
         for node_id in PEER_ADDRESSES:
             self.pki.issue(f"node{node_id}", f"lapse/node/{node_id}", ["127.0.0.1"])
@@ -93,8 +99,19 @@ class RecordedCluster(Cluster):
     def start_restored_node(self):
         """Starts node 1 on a new data directory that is restored from the backup."""
         self.node.dir = self.dir / "restored"
-        run(LAPSED, "restore", "--from", self.dir / "lapse.backup", "--node-id", 1, "--address", "{}:{}".format(*PEER_ADDRESSES[1]),
-            "--data-dir", self.node.dir, "--keep-grants")
+        run(
+            LAPSED,
+            "restore",
+            "--from",
+            self.dir / "lapse.backup",
+            "--node-id",
+            1,
+            "--address",
+            "{}:{}".format(*PEER_ADDRESSES[1]),
+            "--data-dir",
+            self.node.dir,
+            "--keep-grants",
+        )
         self.node.start()
         eventually("the restored node responds", lambda: self.lapse("ops", "policy", "list", code=None).returncode == 0)
 
@@ -111,13 +128,18 @@ class RecordedCluster(Cluster):
     def start_agent(self, endpoint):
         """Starts an agent on the state directory `agent`, and waits until it is ready. Returns its process and its HTTP port."""
         (certificate, key, ca), (port,), config = self.pki.files("proxy1"), free_ports(1), self.dir / "agent.conf"
-        config.write_text(AGENT_CONFIG.format(endpoint=endpoint, certificate=certificate, key=key, ca=ca, state=self.dir / "agent", port=port))
+        config.write_text(
+            AGENT_CONFIG.format(
+                endpoint=endpoint, certificate=certificate, key=key, ca=ca, state=self.dir / "agent", port=port
+            )
+        )
         agent = Process("agent", self.dir, LAPSE, "agent", "--config", config).start()
         self.stack.callback(agent.stop, signal.SIGKILL)
 
         def is_ready():
             assert agent.process.poll() is None, agent.log()
             return fetch(port, "/readyz")[0] == 200
+
         eventually("the agent is ready", is_ready)
         return agent, port
 
@@ -128,5 +150,11 @@ class RecordedCluster(Cluster):
 
 def is_allowed(port, resource):
     """Returns the agent's decision on whether requester1 may read the resource."""
-    body = {"subject": {"type": "user", "id": "requester1"}, "resource": {"type": "database", "id": resource}, "action": {"name": "read"}}
-    return json.loads(fetch(port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(body))[2])["decision"]
+    body = {
+        "subject": {"type": "user", "id": "requester1"},
+        "resource": {"type": "database", "id": resource},
+        "action": {"name": "read"},
+    }
+    return json.loads(
+        fetch(port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(body))[2]
+    )["decision"]

@@ -83,7 +83,10 @@ class Interfaces(unittest.TestCase):
                 self.skipTest("the ABI was recorded for another architecture")
             if read_attribute(released, "soname") == read_attribute(current, "soname"):
                 report = interfaces.find_abi_breaks(released, current)
-                self.assertFalse(report, f"The ABI differs from {release.name}. Undo the change, or increase soversion in client/meson.build.\n{report}")
+                self.assertFalse(
+                    report,
+                    f"The ABI differs from {release.name}. Undo the change, or increase soversion in client/meson.build.\n{report}",
+                )
 
 
 if __name__ == "__main__":

@@ -49,7 +49,9 @@ def find_differences(recorded, current, ids, path=""):
         for key, value in recorded.items():
             if key not in current:
                 yield f"{path}.{key} is missing"
-            elif key not in VARIABLE and not (TIMESTAMP_MS.fullmatch(str(value)) and TIMESTAMP_MS.fullmatch(str(current[key]))):
+            elif key not in VARIABLE and not (
+                TIMESTAMP_MS.fullmatch(str(value)) and TIMESTAMP_MS.fullmatch(str(current[key]))
+            ):
                 yield from find_differences(value, current[key], ids, f"{path}.{key}")
     elif isinstance(recorded, list) and isinstance(current, list) and len(recorded) == len(current):
         for index, pair in enumerate(zip(recorded, current)):
@@ -87,10 +89,17 @@ class Recordings:
         cluster.lapse("ops", "audit", "verify", recorded, "--keys", keys)
         current.write_text(cluster.said("ops", "audit", "export"))
         keys.write_text(keys.read_text() + cluster.said("ops", "audit", "keys"))
-        cluster.lapse("ops", "audit", "verify", current, "--keys", keys, "--head", cluster.dir / "agent/audit-head.json")
-        old, new = ([line["record"] for line in map(json.loads, path.read_text().splitlines()) if "record" in line] for path in (recorded, current))
+        cluster.lapse(
+            "ops", "audit", "verify", current, "--keys", keys, "--head", cluster.dir / "agent/audit-head.json"
+        )
+        old, new = (
+            [line["record"] for line in map(json.loads, path.read_text().splitlines()) if "record" in line]
+            for path in (recorded, current)
+        )
         self.assertEqual(len(old), int(self.expected["status"]["revision"]))
-        self.assertEqual([(record["event"], record["hash"]) for record in new], [(record["event"], record["hash"]) for record in old])
+        self.assertEqual(
+            [(record["event"], record["hash"]) for record in new], [(record["event"], record["hash"]) for record in old]
+        )
         self.assertEqual(list(self.node.dir.rglob("*.bad-*")), [])
 
     def test_the_log_alone_produces_the_same_state(self):
@@ -102,7 +111,9 @@ class Recordings:
         self.cluster.unpack(self.release)
         self.cluster.start_node()
         _, port = self.cluster.start_agent(self.node.endpoint)
-        self.assertEqual([is_allowed(port, f"recorded/{name}") for name in ("in-snapshot", "in-log", "pending")], [True, True, False])
+        self.assertEqual(
+            [is_allowed(port, f"recorded/{name}") for name in ("in-snapshot", "in-log", "pending")], [True, True, False]
+        )
 
     def test_the_backup_is_restored(self):
         cluster = self.cluster
@@ -110,8 +121,10 @@ class Recordings:
         cluster.start_restored_node()
         for query in ("policy list", "issuer list", "account list", "cluster roles list"):
             self.assert_compatible(self.expected["queries"][query], cluster.query(*query.split()), query)
-        self.assertEqual([(grant["resource"], grant["state"]) for grant in cluster.query("list", "--subject", "user:requester1")],
-                         [("recorded/in-snapshot", "ACTIVE")])
+        self.assertEqual(
+            [(grant["resource"], grant["state"]) for grant in cluster.query("list", "--subject", "user:requester1")],
+            [("recorded/in-snapshot", "ACTIVE")],
+        )
 
     def test_the_calls_of_clients_and_an_agent_get_the_recorded_responses(self):
         self.cluster.unpack(self.release)
@@ -120,7 +133,9 @@ class Recordings:
         for step in read_steps(self.release / "api.jsonl.xz"):
             call = calls.get(step["call"])
             if "headers" in step:
-                calls[step["call"]] = wire.Call(self.cluster.pki, step["caller"], (self.node.host, self.node.client_port), step["headers"])
+                calls[step["call"]] = wire.Call(
+                    self.cluster.pki, step["caller"], (self.node.host, self.node.client_port), step["headers"]
+                )
                 self.addCleanup(calls[step["call"]].socket.close)
             elif "send" in step:
                 message = wire.decode(step["send"])
@@ -130,7 +145,9 @@ class Recordings:
             elif "end" in step:
                 call.end()
             elif "expect" in step:
-                self.expect_response(call, self.schema.decode_response(call.path, wire.decode(step["expect"])), ids, unmatched[call])
+                self.expect_response(
+                    call, self.schema.decode_response(call.path, wire.decode(step["expect"])), ids, unmatched[call]
+                )
             else:
                 while call.receive() is not None:
                     pass
@@ -138,6 +155,7 @@ class Recordings:
 
     def expect_response(self, call, recorded, ids, unmatched):
         """Compares `recorded` with the call's next response of the same kind. `unmatched` keeps the responses of other kinds for later steps."""
+
         def kind_of(response):
             return response.keys() - {"epoch", "hash"} if call.path == SUBSCRIBE else set()
 
@@ -154,20 +172,29 @@ class Recordings:
 
     def replay_leader(self, recording):
         """Sends the recorded leader's frames to an empty node, which must reach the leader's state."""
+
         def decode(data):
             return self.schema.decode("lapse.peer.v1.Frame", data)
 
         def has_acknowledged(index):
-            return any(frame.type == APPEND_RESULT and frame.index == index and not frame.rejected for frame in map(decode, leader.received))
+            return any(
+                frame.type == APPEND_RESULT and frame.index == index and not frame.rejected
+                for frame in map(decode, leader.received)
+            )
 
         hello, *frames = map(wire.decode, recording["frames"])
         leader = wire.RecordedLeader(self.cluster.pki, PEER_ADDRESSES[1], hello)
         self.addCleanup(leader.close)
         follower = self.cluster.start_follower(recording["cluster"])
-        link = self.enterContext(wire.connect(self.cluster.pki, "node1", wire.PEER_ALPN, (follower.host, follower.peer_port)))
+        link = self.enterContext(
+            wire.connect(self.cluster.pki, "node1", wire.PEER_ALPN, (follower.host, follower.peer_port))
+        )
         leader.send(link, hello)
         # Node 2 discards its responses until its own link is established, and a recording cannot retry.
-        eventually("node 2 has connected to the leader", lambda: '"peer connected","peer":1,"direction":"out"' in follower.log())
+        eventually(
+            "node 2 has connected to the leader",
+            lambda: '"peer connected","peer":1,"direction":"out"' in follower.log(),
+        )
         for data in frames:
             leader.send(link, data)
             if (frame := decode(data)).type == CHUNK and frame.last:
@@ -178,9 +205,14 @@ class Recordings:
         def get_status():
             status = json.loads(self.cluster.said("ops", "cluster", "status", "--output", "json", node=follower))
             return status if int(status["revision"]) >= int(recording["status"]["revision"]) else None
-        self.assert_compatible(recording["status"], eventually("node 2 has applied the leader's entries", get_status), "cluster status")
+
+        self.assert_compatible(
+            recording["status"], eventually("node 2 has applied the leader's entries", get_status), "cluster status"
+        )
         for frame in map(decode, leader.received):
-            self.assertEqual(len(frame.UnknownFields()), 0, f"the recorded release would reject an unknown field in {frame}")
+            self.assertEqual(
+                len(frame.UnknownFields()), 0, f"the recorded release would reject an unknown field in {frame}"
+            )
 
     def test_a_node_follows_a_leader_that_sends_its_log(self):
         self.replay_leader(read_steps(self.release / "peer.jsonl.xz")[0])

@@ -46,12 +46,16 @@ def create_context(pki, name, alpn, protocol):
 
 
 def connect(pki, name, alpn, address):
-    return create_context(pki, name, alpn, ssl.PROTOCOL_TLS_CLIENT).wrap_socket(socket.create_connection(address, WAIT_TIMEOUT_S))
+    return create_context(pki, name, alpn, ssl.PROTOCOL_TLS_CLIENT).wrap_socket(
+        socket.create_connection(address, WAIT_TIMEOUT_S)
+    )
 
 
 def split_frames(buffer, header_bytes):
     """Removes the complete frames from a bytearray, and yields their payloads. A frame's header ends with the length in four big-endian bytes."""
-    while len(buffer) >= header_bytes and len(buffer) >= (end := header_bytes + int.from_bytes(buffer[header_bytes - 4 : header_bytes], "big")):
+    while len(buffer) >= header_bytes and len(buffer) >= (
+        end := header_bytes + int.from_bytes(buffer[header_bytes - 4 : header_bytes], "big")
+    ):
         payload = bytes(buffer[header_bytes:end])
         del buffer[:end]
         yield payload
@@ -64,6 +68,7 @@ class Listener:
         def bind():
             with contextlib.suppress(OSError):
                 return socket.create_server(address)
+
         self.context, self.serve = create_context(pki, name, alpn, ssl.PROTOCOL_TLS_SERVER), serve
         self.socket = eventually(f"{address} is free", bind)
         threading.Thread(target=self.accept, daemon=True).start()
@@ -83,6 +88,7 @@ class Listener:
 
 
 # --- Recording
+
 
 class Relay(Listener):
     """Accepts connections as the node `name`, and forwards each to `target` with its caller's certificate.
@@ -145,7 +151,10 @@ def record_calls(chunks):
         if headers is None:
             buffer = buffers.setdefault((call, is_request), bytearray())
             buffer += frame.data
-            steps += [{"call": call, "send" if is_request else "expect": encode(message)} for message in split_frames(buffer, 5)]
+            steps += [
+                {"call": call, "send" if is_request else "expect": encode(message)}
+                for message in split_frames(buffer, 5)
+            ]
         elif is_request:
             steps.append({"call": call, "caller": name, "headers": headers})
         elif "grpc-status" in dict(headers):
@@ -157,6 +166,7 @@ def record_calls(chunks):
 
 # --- Replay
 
+
 class Call:
     """One gRPC call on its own connection, with raw messages. `trailers` is None until the node has completed the call."""
 
@@ -165,7 +175,9 @@ class Call:
         self.path, self.buffer, self.trailers = dict(headers)[":path"], bytearray(), None
         self.http.initiate_connection()
         # The recorded timeout may be too short for a busy machine.
-        self.http.send_headers(1, [(name, f"{WAIT_TIMEOUT_S}S" if name == "grpc-timeout" else value) for name, value in headers])
+        self.http.send_headers(
+            1, [(name, f"{WAIT_TIMEOUT_S}S" if name == "grpc-timeout" else value) for name, value in headers]
+        )
         self.flush()
 
     def flush(self):

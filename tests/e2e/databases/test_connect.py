@@ -95,7 +95,13 @@ class Terminal:
     def __init__(self, *command, env):
         self.said = ""
         self.fd, terminal = pty.openpty()
-        self.process = subprocess.Popen(["setsid", "--ctty", *command], env={**env, "TERM": "dumb"}, stdin=terminal, stdout=terminal, stderr=terminal)
+        self.process = subprocess.Popen(
+            ["setsid", "--ctty", *command],
+            env={**env, "TERM": "dumb"},
+            stdin=terminal,
+            stdout=terminal,
+            stderr=terminal,
+        )
         os.close(terminal)
         os.set_blocking(self.fd, False)
 
@@ -107,6 +113,7 @@ class Terminal:
             with contextlib.suppress(BlockingIOError):
                 self.said += os.read(self.fd, 4096).decode()  # OSError means that the command has exited.
             return text in self.said
+
         eventually(f"the terminal shows {text}", read)
 
     def __enter__(self):
@@ -126,25 +133,39 @@ class Connect(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
         cls.server = cls.enterClassContext(postgres.Postgres())
-        cls.server.sql("CREATE ROLE read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy")
+        cls.server.sql(
+            "CREATE ROLE read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy"
+        )
         cls.server.sql(f'CREATE DATABASE "{RESOURCE}"')
         cls.proxy = Proxy(cls.cluster, cls.server)
         cls.addClassCleanup(cls.proxy.close)
         # The first enforcement point is unreachable, so every connection falls back to the second one.
-        cls.enterClassContext(Point(cls.cluster, "gone", scope=["db/prod/*"], address=f"postgresql://127.0.0.1:{free_ports(1)[0]}"))
+        cls.enterClassContext(
+            Point(cls.cluster, "gone", scope=["db/prod/*"], address=f"postgresql://127.0.0.1:{free_ports(1)[0]}")
+        )
         cls.enterClassContext(Point(cls.cluster, "orders", scope=["db/prod/*"], address=cls.proxy.address))
 
     def start(self, *args, asks=True, stdin=subprocess.DEVNULL, resource=RESOURCE):
         why = ["--duration", "10m", "--reason", "order 4711 hangs"] if asks else []
-        process = subprocess.Popen([LAPSE, "connect", resource, "--action", "read", *why, *args], env=self.cluster.environment("dev1"),
-                                   stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, start_new_session=True)
+        process = subprocess.Popen(
+            [LAPSE, "connect", resource, "--action", "read", *why, *args],
+            env=self.cluster.environment("dev1"),
+            stdin=stdin,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        )
         for cleanup in process.stderr.close, process.stdout.close, process.wait, process.kill:
             self.addCleanup(cleanup)
         return process
 
     def start_approved(self, *args, resource=RESOURCE, **how):
         process = self.start(*args, resource=resource, **how)
-        grant = eventually("the request is pending", lambda: self.cluster.grants("operator", "List", filter={"resource": resource, "states": [1]}).grants)[0].id
+        grant = eventually(
+            "the request is pending",
+            lambda: self.cluster.grants("operator", "List", filter={"resource": resource, "states": [1]}).grants,
+        )[0].id
         self.cluster.grants("oncall", "Approve", grant_id=grant)
         return process, grant
 
@@ -189,9 +210,11 @@ class Connect(unittest.TestCase):
         """Starts a real `lapse proxy` for db/real."""
         certificate, key, ca_file = self.cluster.pki.files("proxy1")
         port, path = free_ports(1)[0], self.cluster.dir / "proxy.conf"
-        path.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
-                        f"[point]\nid = real\n[proxy]\nlisten = 127.0.0.1:{port}\naddress = postgresql://127.0.0.1:{port}\n"
-                        f"[database orders]\nresource = db/real\nserver = unix:{self.server.socket}\ndatabase = postgres\nrole.read = read\n")
+        path.write_text(
+            f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
+            f"[point]\nid = real\n[proxy]\nlisten = 127.0.0.1:{port}\naddress = postgresql://127.0.0.1:{port}\n"
+            f"[database orders]\nresource = db/real\nserver = unix:{self.server.socket}\ndatabase = postgres\nrole.read = read\n"
+        )
         proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         points = lambda: self.cluster.call("operator", "Enforcement", "ListPoints").points  # noqa: E731
@@ -211,11 +234,20 @@ class Connect(unittest.TestCase):
         self.start_lapse_proxy()
         process, reported, grant = self.listening(resource="db/real")
         account = pwd.getpwuid(os.geteuid()).pw_name
-        for place in ("user=read", f"user={account}", "user=read dbname=db/real", "user=read dbname=orders", f"user={account} dbname=orders"):
+        for place in (
+            "user=read",
+            f"user={account}",
+            "user=read dbname=db/real",
+            "user=read dbname=orders",
+            f"user={account} dbname=orders",
+        ):
             with self.subTest(place):
                 self.assertEqual(self.client(reported, place=place).stdout, "read\n")
-        for place, command in (("user=read dbname=staging", "lapse connect db/staging --action read"), ("user=read dbname=db/other", "lapse connect db/other --action read"),
-                               ("user=write", "lapse connect db/real --action write")):
+        for place, command in (
+            ("user=read dbname=staging", "lapse connect db/staging --action read"),
+            ("user=read dbname=db/other", "lapse connect db/other --action read"),
+            ("user=write", "lapse connect db/real --action write"),
+        ):
             with self.subTest(place):
                 refused = self.client(reported, place=place)
                 self.assertEqual((refused.returncode, refused.stdout), (2, ""))
@@ -229,7 +261,17 @@ class Connect(unittest.TestCase):
                 output, errors = refused.communicate()
                 self.assertEqual((refused.returncode, output), (2, ""))
                 self.assertIn("lapse connect db/", errors)
-        with Terminal(LAPSE, "connect", "db/real", "--action", "read", "--", "-XAtqP", "pager=off", env=self.cluster.environment("dev1")) as terminal:
+        with Terminal(
+            LAPSE,
+            "connect",
+            "db/real",
+            "--action",
+            "read",
+            "--",
+            "-XAtqP",
+            "pager=off",
+            env=self.cluster.environment("dev1"),
+        ) as terminal:
             terminal.types(typed)
             terminal.shows("lapse connect db/staging --action read")
             terminal.shows("lapse connect db/real --action write")
@@ -241,7 +283,9 @@ class Connect(unittest.TestCase):
     def test_exit_code_of_psql_and_large_transfers_pass_through(self):
         process, _ = self.start_approved("--", "-XAtqv", "ON_ERROR_STOP=1", stdin=subprocess.PIPE)
         rows = "".join(f"{i:0100}\n" for i in range(100_000))
-        output, errors = process.communicate(f"CREATE TEMP TABLE t (a text);\nCOPY t FROM STDIN;\n{rows}\\.\nCOPY t TO STDOUT;\nSELECT 1/0;\n")
+        output, errors = process.communicate(
+            f"CREATE TEMP TABLE t (a text);\nCOPY t FROM STDIN;\n{rows}\\.\nCOPY t TO STDOUT;\nSELECT 1/0;\n"
+        )
         self.assertEqual(process.returncode, 3, errors)
         self.assertEqual(output, rows)
 
@@ -255,9 +299,24 @@ class Connect(unittest.TestCase):
     def test_ctrl_c_cancels_the_statement_and_not_the_session(self):
         grant = self.cluster.request_active(resource=RESOURCE, actions=["read"]).id
         self.addCleanup(self.cluster.grants, "dev1", "Complete", grant_id=grant)
-        with Terminal(LAPSE, "connect", RESOURCE, "--action", "read", "--", "-XAtqP", "pager=off", env=self.cluster.environment("dev1")) as terminal:
+        with Terminal(
+            LAPSE,
+            "connect",
+            RESOURCE,
+            "--action",
+            "read",
+            "--",
+            "-XAtqP",
+            "pager=off",
+            env=self.cluster.environment("dev1"),
+        ) as terminal:
             terminal.types("SELECT pg_sleep(999);\n")
-            eventually("the statement is running", lambda: self.server.sql("SELECT 1 FROM pg_stat_activity WHERE usename = 'read' AND query ~ 'sleep.999' AND state = 'active'"))
+            eventually(
+                "the statement is running",
+                lambda: self.server.sql(
+                    "SELECT 1 FROM pg_stat_activity WHERE usename = 'read' AND query ~ 'sleep.999' AND state = 'active'"
+                ),
+            )
             terminal.types("\x03")
             terminal.shows("canceling statement")
             terminal.types("SELECT 'goes' || ' on';\n\\q\n")
@@ -271,8 +330,13 @@ class Connect(unittest.TestCase):
         return process, json.loads(process.stdout.readline()), grant
 
     def client(self, listening, password=None, host="localhost", place="user=read"):
-        return subprocess.run(["psql", "-XAtwc", "SELECT current_user", f"host={host} port={listening['port']} {place}"],
-                              env={**os.environ, "PGPASSWORD": password or listening["password"]}, capture_output=True, text=True, timeout=WAIT_TIMEOUT_S)
+        return subprocess.run(
+            ["psql", "-XAtwc", "SELECT current_user", f"host={host} port={listening['port']} {place}"],
+            env={**os.environ, "PGPASSWORD": password or listening["password"]},
+            capture_output=True,
+            text=True,
+            timeout=WAIT_TIMEOUT_S,
+        )
 
     def test_other_clients_connect_with_the_printed_password_until_ctrl_c(self):
         process, reported, grant = self.listening()
@@ -300,16 +364,30 @@ class Connect(unittest.TestCase):
             self.cluster.grants("dev1", "Complete", grant_id=grant)
 
     def test_network_bound_grant_is_skipped_with_an_explanation(self):
-        grant = self.cluster.request_active(resource="db/prod/bound", actions=["read"], binding={"networks": ["127.0.0.1/32"]}).id
+        grant = self.cluster.request_active(
+            resource="db/prod/bound", actions=["read"], binding={"networks": ["127.0.0.1/32"]}
+        ).id
         self.addCleanup(self.cluster.grants, "dev1", "Complete", grant_id=grant)
-        self.assertIn(f"grant {grant} is not used: it is bound", self.start(asks=False, resource="db/prod/bound").communicate()[1])
+        self.assertIn(
+            f"grant {grant} is not used: it is bound", self.start(asks=False, resource="db/prod/bound").communicate()[1]
+        )
 
     def test_a_point_cannot_inject_a_flag_into_a_command_line(self):
         """Runs first, in alphabetical order, because later tests add db/real to the catalog."""
         with Point(self.cluster, "stolen", scope=["web/*"]):
-            entries = [{"resource": name, "actions": ["read"]} for name in ("--endpoints=evil:7400", "=ls", "web/shop", "~root")]
-            self.cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "stolen", "entries": entries, "connectable": True})
-        self.assertEqual(self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"])  # Shell completion uses this output.
+            entries = [
+                {"resource": name, "actions": ["read"]}
+                for name in ("--endpoints=evil:7400", "=ls", "web/shop", "~root")
+            ]
+            self.cluster.call(
+                "proxy1",
+                "Enforcement",
+                "SetCatalog",
+                catalog={"point": "stolen", "entries": entries, "connectable": True},
+            )
+        self.assertEqual(
+            self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"]
+        )  # Shell completion uses this output.
         self.assertIn("To connect, run: lapse connect web/shop ", self.cluster.said("dev1", "connect"))
 
     def test_missing_grant_and_missing_proxy_are_explained(self):

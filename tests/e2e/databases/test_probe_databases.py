@@ -32,7 +32,9 @@ class ProbeAssertions:
             self.assertIn(word, output)
 
     def raises_no_alarm(self, **targets):
-        prober = Prober(self.cluster, {name: {**probe_target, "max-delay-ms": 3000} for name, probe_target in targets.items()}).start()
+        prober = Prober(
+            self.cluster, {name: {**probe_target, "max-delay-ms": 3000} for name, probe_target in targets.items()}
+        ).start()
         self.addCleanup(prober.stop)
         prober.raises_no_alarm(self, rounds(4, 100))
         self.assertEqual(prober.stop(), 0)
@@ -40,29 +42,52 @@ class ProbeAssertions:
 
 class BehindTheProxy(ProbeAssertions, ProxyCase):
     def probe_target(self, **more):
-        return {"kind": "postgresql", "resource": RESOURCE, "action": "read",
-                "server": f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=verify-ca", **more}
+        return {
+            "kind": "postgresql",
+            "resource": RESOURCE,
+            "action": "read",
+            "server": f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=verify-ca",
+            **more,
+        }
 
     def test_pg_hba_line_that_bypasses_the_proxy_is_detected(self):
         past = {"bypass.past-the-proxy": self.server.conninfo("orders_read", host="127.0.0.1")}
         self.server.set_hba("local all all trust\n")
         self.server.reload()
-        eventually("the server has the new pg_hba.conf", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "1")
+        eventually(
+            "the server has the new pg_hba.conf",
+            lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "1",
+        )
         self.assert_finds(RIGHT, "orders: OK", orders=self.probe_target(**past))
         self.server.set_hba(TRUST)
         self.server.reload()
-        eventually("the server has the new pg_hba.conf", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "2")
-        self.assert_finds(FAULT, "orders: FAULT: past-the-proxy is accessible without a grant", orders=self.probe_target(**past))
+        eventually(
+            "the server has the new pg_hba.conf",
+            lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "2",
+        )
+        self.assert_finds(
+            FAULT, "orders: FAULT: past-the-proxy is accessible without a grant", orders=self.probe_target(**past)
+        )
 
     def test_probe_reports_that_it_cannot_start_a_background_statement(self):
         self.server.sql("ALTER ROLE orders_read CONNECTION LIMIT 1")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read CONNECTION LIMIT -1")
-        self.assert_finds(NOT_KNOWN, "cannot test whether running statements are terminated", "too many connections", orders=self.probe_target(**{"access-ms": 60000}))
+        self.assert_finds(
+            NOT_KNOWN,
+            "cannot test whether running statements are terminated",
+            "too many connections",
+            orders=self.probe_target(**{"access-ms": 60000}),
+        )
 
     def test_probe_reports_that_it_cannot_observe_statements(self):
         self.server.sql("REVOKE SELECT ON pg_catalog.pg_locks FROM PUBLIC")
         self.addCleanup(self.server.sql, "GRANT SELECT ON pg_catalog.pg_locks TO PUBLIC")
-        self.assert_finds(NOT_KNOWN, "cannot test whether running statements are terminated", "pg_locks", orders=self.probe_target(**{"access-ms": 60000}))
+        self.assert_finds(
+            NOT_KNOWN,
+            "cannot test whether running statements are terminated",
+            "pg_locks",
+            orders=self.probe_target(**{"access-ms": 60000}),
+        )
 
     def test_no_alarm_while_nodes_are_killed(self):
         self.raises_no_alarm(orders=self.probe_target())
@@ -81,7 +106,13 @@ class AgentProxy:
         eventually("the proxy is registered with the agent", lambda: self.program)
 
     def ask(self, path, question):
-        status, _, body = fetch(self.agent_port, path, {"Content-Type": "application/json"}, "POST", json.dumps({"program": self.program, **question}))
+        status, _, body = fetch(
+            self.agent_port,
+            path,
+            {"Content-Type": "application/json"},
+            "POST",
+            json.dumps({"program": self.program, **question}),
+        )
         return json.loads(body) if status == 200 else {"permit": False}
 
     def follow(self):
@@ -106,7 +137,9 @@ class AgentProxy:
 
     def serve(self, client, name):
         self.open[name] = [client]
-        if self.ask("/v1/check", {"connection": name, "subject": "user:probe", "resource": "db/pool/orders", "action": "read"})["permit"]:
+        if self.ask(
+            "/v1/check", {"connection": name, "subject": "user:probe", "resource": "db/pool/orders", "action": "read"}
+        )["permit"]:
             server = socket.socket(socket.AF_UNIX)
             server.connect(str(self.target))
             self.open[name].append(server)
@@ -133,11 +166,13 @@ class BehindAPooler(ProbeAssertions, unittest.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
         self.server = self.enterContext(Postgres())
-        self.agent_port, = free_ports(1)
+        (self.agent_port,) = free_ports(1)
         certificate, key, ca_file = self.cluster.pki.files("proxy1")
         config = self.cluster.dir / "agent.conf"
-        config.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
-                          f"[point]\nid = gate\nscope = db/pool/*\ntermination = sessions\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n")
+        config.write_text(
+            f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
+            f"[point]\nid = gate\nscope = db/pool/*\ntermination = sessions\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n"
+        )
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)
         eventually("the agent is ready", lambda: fetch(self.agent_port, "/readyz")[0] == 200)
@@ -146,9 +181,16 @@ class BehindAPooler(ProbeAssertions, unittest.TestCase):
         directory = private_directory("lapse-pooler-", unprivileged())
         self.addCleanup(shutil.rmtree, directory)
         (directory / "users").write_text('"postgres" ""\n')
-        (directory / "conf").write_text(f"[databases]\n* = host={self.server.dir} port={self.server.port}\n[pgbouncer]\nlisten_addr =\nunix_socket_dir = {directory}\n"
-                                        f"listen_port = 5432\nauth_type = trust\nauth_file = {directory}/users\npool_mode = transaction\n")
-        process = subprocess.Popen(["pgbouncer", "-q", directory / "conf"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, **unprivileged())
+        (directory / "conf").write_text(
+            f"[databases]\n* = host={self.server.dir} port={self.server.port}\n[pgbouncer]\nlisten_addr =\nunix_socket_dir = {directory}\n"
+            f"listen_port = 5432\nauth_type = trust\nauth_file = {directory}/users\npool_mode = transaction\n"
+        )
+        process = subprocess.Popen(
+            ["pgbouncer", "-q", directory / "conf"],
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            **unprivileged(),
+        )
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         eventually("PgBouncer is listening", (directory / ".s.PGSQL.5432").exists)
@@ -156,10 +198,20 @@ class BehindAPooler(ProbeAssertions, unittest.TestCase):
 
     def test_statement_that_pgbouncer_leaves_running_is_detected_in_the_next_round(self):
         gate = AgentProxy(self.agent_port, self.pooler())
-        probe_target = {"kind": "postgresql", "resource": "db/pool/orders", "action": "read", "bound": "no", "refused": "server closed the connection",
-                "server": f"host=127.0.0.1 port={gate.port} user=postgres dbname=postgres sslmode=disable gssencmode=disable"}
+        probe_target = {
+            "kind": "postgresql",
+            "resource": "db/pool/orders",
+            "action": "read",
+            "bound": "no",
+            "refused": "server closed the connection",
+            "server": f"host=127.0.0.1 port={gate.port} user=postgres dbname=postgres sslmode=disable gssencmode=disable",
+        }
         self.assert_finds(RIGHT, orders=probe_target)
-        self.assert_finds(FAULT, "orders: FAULT: a statement is still running on the server after its grant was revoked or expired", orders=probe_target)
+        self.assert_finds(
+            FAULT,
+            "orders: FAULT: a statement is still running on the server after its grant was revoked or expired",
+            orders=probe_target,
+        )
 
 
 @unittest.skipUnless(is_installed(), "MariaDB is not installed: install mariadb-server")
@@ -168,11 +220,25 @@ class ProbeOnMariadb(ProbeAssertions, OnMariadb):
         self.server.sql("CREATE USER probe ACCOUNT LOCK")
         options = self.cluster.dir / "probe.cnf"
         options.write_text(f"[lapse]\nsocket = {self.server.socket}\nuser = probe\n")
-        probe_target = {"kind": "mariadb", "resource": self.resource, "action": "read", "server": options, "query": "SELECT COUNT(*) FROM orders.lines"}
+        probe_target = {
+            "kind": "mariadb",
+            "resource": self.resource,
+            "action": "read",
+            "server": options,
+            "query": "SELECT COUNT(*) FROM orders.lines",
+        }
         with open(options, "a") as groups:
-            groups.write(f"[closed]\nhost = 127.0.0.1\nport = {free_ports(1)[0]}\n[nameless]\nsocket = {self.server.socket}\nuser = nameless\npassword = x\n")
-        self.assert_finds(RIGHT, stock=probe_target | {"bypass.port": f"{options} closed", "bypass.account": f"{options} nameless"})
-        self.assert_finds(NOT_KNOWN, "cannot verify that the route typo is closed", typo=probe_target | {"bypass.typo": f"{options} clsoed"})
+            groups.write(
+                f"[closed]\nhost = 127.0.0.1\nport = {free_ports(1)[0]}\n[nameless]\nsocket = {self.server.socket}\nuser = nameless\npassword = x\n"
+            )
+        self.assert_finds(
+            RIGHT, stock=probe_target | {"bypass.port": f"{options} closed", "bypass.account": f"{options} nameless"}
+        )
+        self.assert_finds(
+            NOT_KNOWN,
+            "cannot verify that the route typo is closed",
+            typo=probe_target | {"bypass.typo": f"{options} clsoed"},
+        )
         self.raises_no_alarm(stock=probe_target)
         self.server.sql("ALTER USER probe ACCOUNT UNLOCK; GRANT SELECT ON orders.* TO probe")
         self.assert_finds(FAULT, "stock: FAULT: the target is accessible without a grant", stock=probe_target)

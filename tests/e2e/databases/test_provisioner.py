@@ -65,7 +65,9 @@ class OnPostgresql(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
-        cls.server = cls.enterClassContext(Postgres({"max_prepared_transactions": 5}, TRUST + "host replication all 127.0.0.1/32 trust\n"))
+        cls.server = cls.enterClassContext(
+            Postgres({"max_prepared_transactions": 5}, TRUST + "host replication all 127.0.0.1/32 trust\n")
+        )
         cls.server.sql("CREATE DATABASE orders")
         cls.server.sql(ACCOUNTS + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner"))
 
@@ -77,7 +79,10 @@ class OnPostgresql(unittest.TestCase):
     def start_provisioner(self, name, more="", lease_ms=60000, server=None):
         """Starts a provisioner for the resource with this name. Only one may run at a time, because they share the server and its roles."""
         self.resource = f"db/prod/{name}"
-        return Provisioner(self.cluster, name, f"""
+        return Provisioner(
+            self.cluster,
+            name,
+            f"""
 [database {name}]
 kind = postgresql
 resource = {self.resource}
@@ -85,13 +90,18 @@ server = {server or self.server.conninfo("lapse_provisioner", "orders")}
 role.read = orders_read
 role.write = orders_write
 {more}
-""", lease_ms).start()
+""",
+            lease_ms,
+        ).start()
 
     def tearDown(self):
         """Removes this test's access, so that it cannot affect the next test."""
         for grant in self.grants:
             self.revoke(grant, until="committed", code=None)
-        eventually("dev1 has no role", lambda: not self.has_role("dev1", "orders_read") and not self.has_role("dev1", "orders_write"))
+        eventually(
+            "dev1 has no role",
+            lambda: not self.has_role("dev1", "orders_read") and not self.has_role("dev1", "orders_write"),
+        )
         self.provisioner.stop()
 
     def can_connect(self, user):
@@ -104,7 +114,12 @@ role.write = orders_write
 
     def has_role(self, user, role):
         """Returns whether the role is granted directly to the user, not through another role."""
-        return self.server.sql(f"SELECT count(*) FROM pg_auth_members WHERE member = '{user}'::regrole AND roleid = '{role}'::regrole") == "1"
+        return (
+            self.server.sql(
+                f"SELECT count(*) FROM pg_auth_members WHERE member = '{user}'::regrole AND roleid = '{role}'::regrole"
+            )
+            == "1"
+        )
 
     def revoke(self, grant, until="enforced", code=0):
         return self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", until, code=code)
@@ -113,7 +128,9 @@ role.write = orders_write
         self.assertFalse(self.can_connect("dev1"), "the user must not be able to connect without a grant")
         began = self.server.started_at()
         grant = self.grant()
-        with self.server.session("app", "orders") as others, self.server.session("dev1", "orders") as idle, self.server.session("dev1", "orders") as busy:
+        with self.server.session("app", "orders") as others, self.server.session(
+            "dev1", "orders"
+        ) as idle, self.server.session("dev1", "orders") as busy:
             busy.send("SELECT pg_sleep(600)")
             self.revoke(grant)
             self.assertEqual(self.server.backends("dev1"), [])
@@ -124,14 +141,23 @@ role.write = orders_write
 
     def test_usage_is_taken_from_the_server_and_is_otherwise_unknown(self):
         def use():
-            return json.loads(self.cluster.lapse("auditor", "evidence", grant.id, "--format", "json", code=None).stdout)["use"]
+            return json.loads(
+                self.cluster.lapse("auditor", "evidence", grant.id, "--format", "json", code=None).stdout
+            )["use"]
 
         grant = self.grant()
-        self.assertEqual((use()["count"], use()["never_used"]), (0, False), "receiving the role must not count as a use")
+        self.assertEqual(
+            (use()["count"], use()["never_used"]), (0, False), "receiving the role must not count as a use"
+        )
         with self.server.session("dev1", "orders") as session:
             session.ask("SELECT 1")
-            self.assertEqual(list(eventually("the connection is recorded as a use", lambda: use()["points"], pause_s=0.5)), ["orders"])
-        self.assertEqual({point.use_through_ms for point in self.cluster.call("auditor", "Enforcement", "ListPoints").points}, {0})
+            self.assertEqual(
+                list(eventually("the connection is recorded as a use", lambda: use()["points"], pause_s=0.5)),
+                ["orders"],
+            )
+        self.assertEqual(
+            {point.use_through_ms for point in self.cluster.call("auditor", "Enforcement", "ListPoints").points}, {0}
+        )
 
     def test_G5_session_that_exhausts_the_lock_table_is_terminated(self):
         """While the lock table is full, new logins fail, and existing sessions cannot reload a role that has changed."""
@@ -149,10 +175,16 @@ role.write = orders_write
 
     def test_lock_holding_connection_blocks_nothing_and_closes_with_the_last_role(self):
         keeps = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'lapse provisioner' AND state = 'idle in transaction' AND backend_xmin IS NULL"
-        self.server.sql("ALTER ROLE lapse_provisioner SET idle_in_transaction_session_timeout = 500; ALTER ROLE lapse_provisioner SET default_transaction_isolation = serializable")
+        self.server.sql(
+            "ALTER ROLE lapse_provisioner SET idle_in_transaction_session_timeout = 500; ALTER ROLE lapse_provisioner SET default_transaction_isolation = serializable"
+        )
         self.addCleanup(self.server.sql, "ALTER ROLE lapse_provisioner RESET ALL")
         grant = self.grant()
-        eventually("the provisioner holds its locks without a snapshot", lambda: self.server.sql(keeps + " AND xact_start < now() - interval '1.5 s'") == "1", pause_s=0.2)
+        eventually(
+            "the provisioner holds its locks without a snapshot",
+            lambda: self.server.sql(keeps + " AND xact_start < now() - interval '1.5 s'") == "1",
+            pause_s=0.2,
+        )
         self.server.sql("vacuum full pg_authid")
         self.revoke(grant)
         eventually("the lock-holding connection is closed", lambda: self.server.sql(keeps) == "0")
@@ -167,7 +199,12 @@ role.write = orders_write
     def test_terminating_one_session_leaves_its_grant_active(self):
         self.grant()
         with self.server.session("dev1", "orders") as session:
-            number, = [base64.b64decode(json.loads(line)["id"]).hex() for line in self.cluster.said("operator", "sessions", "--point", "orders", "--output", "json").splitlines()]
+            (number,) = [
+                base64.b64decode(json.loads(line)["id"]).hex()
+                for line in self.cluster.said(
+                    "operator", "sessions", "--point", "orders", "--output", "json"
+                ).splitlines()
+            ]
             self.cluster.lapse("operator", "sessions", "terminate", number, "--reason", "it blocks the others")
             self.assertEqual(self.server.backends("dev1"), [])
             session.wait_ended()
@@ -225,7 +262,9 @@ role.write = orders_write
             self.server.sql("GRANT dev1 TO lapse_provisioner WITH ADMIN TRUE, INHERIT FALSE, SET FALSE")
             self.addCleanup(self.server.sql, "REVOKE dev1 FROM lapse_provisioner")
         self.provisioner = self.start_provisioner("logins", "login = yes")
-        state = lambda: self.server.sql("SELECT rolcanlogin, rolvaliduntil < now() + interval '11 minutes' FROM pg_roles WHERE rolname = 'dev1'")
+        state = lambda: self.server.sql(
+            "SELECT rolcanlogin, rolvaliduntil < now() + interval '11 minutes' FROM pg_roles WHERE rolname = 'dev1'"
+        )
         first = self.grant(duration_ms=3_600_000)
         with self.server.session("dev1", "orders") as session:
             grant = self.grant(duration_ms=600_000)
@@ -233,7 +272,9 @@ role.write = orders_write
             self.cluster.lapse("dev1", "drop", first.id)
             eventually("the second grant extends the password's validity", lambda: state() == "t|t")
             self.assertEqual(session.ask("SELECT 'still here'"), "still here")
-            session.ask("BEGIN; ALTER ROLE dev1 PASSWORD 'mine'")  # This open transaction blocks ALTER ROLE ... NOLOGIN.
+            session.ask(
+                "BEGIN; ALTER ROLE dev1 PASSWORD 'mine'"
+            )  # This open transaction blocks ALTER ROLE ... NOLOGIN.
             self.revoke(grant)
         self.assertEqual(state(), "f|t")
         self.server.sql("ALTER ROLE lapse_provisioner NOCREATEROLE; ALTER ROLE dev1 LOGIN VALID UNTIL 'infinity'")
@@ -263,7 +304,9 @@ role.write = orders_write
         other.sql("CREATE DATABASE orders")
         other.sql(ACCOUNTS + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner"))
         self.provisioner = self.start_provisioner("moved").wait_settled()
-        grants, original = {changed: self.grant() for changed in ("scope", "role", "server")}, self.provisioner.path.read_text()
+        grants, original = {
+            changed: self.grant() for changed in ("scope", "role", "server")
+        }, self.provisioner.path.read_text()
 
         def restart(text):
             self.provisioner.stop()
@@ -272,8 +315,13 @@ role.write = orders_write
             self.provisioner.start().wait_settled(scans + 1)
 
         without_role = original.replace("role.read = orders_read", "")
-        for changed, text in {"scope": without_role.replace(self.resource, "db/prod/stock"), "role": without_role,
-                              "server": original.replace(*(each.conninfo("lapse_provisioner", "orders") for each in (self.server, other)))}.items():
+        for changed, text in {
+            "scope": without_role.replace(self.resource, "db/prod/stock"),
+            "role": without_role,
+            "server": original.replace(
+                *(each.conninfo("lapse_provisioner", "orders") for each in (self.server, other))
+            ),
+        }.items():
             with self.subTest(changed):
                 restart(text)
                 self.revoke(grants[changed], code=ABSENT)
@@ -291,10 +339,17 @@ role.write = orders_write
         self.revoke(grant, code=CONFLICT)
         self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "enforcer")
         listed = lambda user: self.cluster.lapse(user, "exposures", "--resource", self.resource).stdout
-        self.assertEqual(("regranted" in listed("proxy1"), "regranted" in listed("dev2")), (True, False), "an enforcer sees only its own exposures")
+        self.assertEqual(
+            ("regranted" in listed("proxy1"), "regranted" in listed("dev2")),
+            (True, False),
+            "an enforcer sees only its own exposures",
+        )
         self.provisioner.stop()
         self.provisioner.start()
-        eventually("the successor reports that the role is still usable", lambda: self.provisioner.log().count("is still usable") == 2)
+        eventually(
+            "the successor reports that the role is still usable",
+            lambda: self.provisioner.log().count("is still usable") == 2,
+        )
         with self.server.session("dev1", "orders") as session:
             session.ask("SET ROLE orders_read")
             self.assertEqual(outcome(self.cluster, grant), FAILED)
@@ -305,14 +360,18 @@ role.write = orders_write
     @starts_own_provisioner
     def test_G5_access_that_a_scan_could_not_terminate_is_an_exposure_across_a_second_restart(self):
         self.provisioner = self.start_provisioner("twice").wait_settled()
-        grant, unrelated = self.grant(), self.cluster.request_active(resource=self.resource, actions=["read"], subject=principal("dev2"))
+        grant, unrelated = self.grant(), self.cluster.request_active(
+            resource=self.resource, actions=["read"], subject=principal("dev2")
+        )
         self.provisioner.stop()
         self.server.sql("CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1")
         self.addCleanup(self.server.sql, "DROP ROLE IF EXISTS deputy")
         self.revoke(grant, code=ABSENT)
         for starts in (1, 2):
             self.provisioner.start()
-            eventually("the scan has found the second GRANT", lambda: self.provisioner.log().count("is still usable") == starts)
+            eventually(
+                "the scan has found the second GRANT", lambda: self.provisioner.log().count("is still usable") == starts
+            )
             wait_scanned(self.cluster, self.resource)
             self.assertEqual(outcome(self.cluster, grant), FAILED)
             if starts == 1:
@@ -324,7 +383,9 @@ role.write = orders_write
     @starts_own_provisioner
     def test_G5_a_scan_terminates_the_connections_of_a_role_that_was_revoked_by_hand(self):
         self.provisioner = self.start_provisioner("manual").wait_settled()
-        grant, refused = self.grant(), self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:app")
+        grant, refused = self.grant(), self.cluster.request_active(
+            resource=self.resource, actions=["read"], subject="user:app"
+        )
         with self.server.session("dev1", "orders") as session, self.server.session("app", "orders") as application:
             session.ask("SET ROLE orders_read")
             self.provisioner.stop()
@@ -346,7 +407,9 @@ role.write = orders_write
             session.ask("SET ROLE orders_read")
             self.provisioner.stop()
             self.revoke(grant, code=ABSENT)
-            self.assertIn("no user has a session or role", exposures(self.cluster, self.resource), "the exposure is widened")
+            self.assertIn(
+                "no user has a session or role", exposures(self.cluster, self.resource), "the exposure is widened"
+            )
             self.server.sql("SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
             self.provisioner.start()
             wait_enforced(self.cluster, grant)
@@ -361,7 +424,9 @@ role.write = orders_write
         self.revoke(grant, code=ABSENT)
         self.addCleanup(self.server.sql, "DROP ROLE IF EXISTS deputy")
         # This is the state of the server after a crash between the provisioner's REVOKE and its report.
-        self.server.sql("CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1; SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
+        self.server.sql(
+            "CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1; SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1"
+        )
         self.provisioner.start()
         wait_scanned(self.cluster, self.resource)
         with self.server.session("dev1", "orders") as session:
@@ -380,14 +445,21 @@ role.write = orders_write
             backend = old.ask("SELECT pg_backend_pid()")
             old.ask("SET ROLE orders_read")
             self.provisioner.stop()
-            self.server.sql("GRANT CONNECT ON DATABASE orders TO dev1; SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
+            self.server.sql(
+                "GRANT CONNECT ON DATABASE orders TO dev1; SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1"
+            )
             self.provisioner.start()
             wait_scanned(self.cluster, self.resource)
             self.assertNotIn("SESSION", exposures(self.cluster, self.resource), "the grant is still active")
-            self.assertIn("connections of dev1 may still use the role orders_read", self.revoke(grant, code=CONFLICT).stderr)
+            self.assertIn(
+                "connections of dev1 may still use the role orders_read", self.revoke(grant, code=CONFLICT).stderr
+            )
             self.provisioner.stop()
             self.provisioner.start()
-            eventually("the next process reports that the role may still be usable", lambda: self.provisioner.log().count("may still be usable") >= 2)
+            eventually(
+                "the next process reports that the role may still be usable",
+                lambda: self.provisioner.log().count("may still be usable") >= 2,
+            )
             wait_scanned(self.cluster, self.resource)
             self.assertEqual((outcome(self.cluster, grant), old.ask("SELECT current_user")), (FAILED, "orders_read"))
             with self.server.session("dev1", "orders") as new:
@@ -430,17 +502,27 @@ role.write = orders_write
 
     def test_standby_sessions_are_terminated_if_configured_and_otherwise_reported(self):
         with Standby(self.server) as standby:
-            self.assertIn("the standby walreceiver (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0])
+            self.assertIn(
+                "the standby walreceiver (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0]
+            )
             grant = self.grant()
-            eventually("the role is replicated to the standby", lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0)
+            eventually(
+                "the role is replicated to the standby",
+                lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0,
+            )
             with standby.session("dev1", "orders") as session:
                 self.assert_conflict(grant, "the standby walreceiver (127.0.0.1) is not managed by the provisioner")
                 self.assertEqual(session.ask("SELECT 1"), "1")
             self.provisioner.stop()
-            self.provisioner = self.start_provisioner("copies", f"server.walreceiver = {standby.conninfo('lapse_provisioner', 'orders')}")
+            self.provisioner = self.start_provisioner(
+                "copies", f"server.walreceiver = {standby.conninfo('lapse_provisioner', 'orders')}"
+            )
             self.assertEqual(self.provisioner.check()[1], 0)
             grant = self.grant()
-            eventually("the role is replicated to the standby", lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0)
+            eventually(
+                "the role is replicated to the standby",
+                lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0,
+            )
             with standby.session("dev1", "orders") as session:
                 self.revoke(grant)
                 self.assertEqual(standby.backends("dev1"), [])
@@ -461,23 +543,38 @@ role.write = orders_write
         with self.server.session("dev1", "orders") as session:
             standby.promote()
             self.server.sql("ALTER SYSTEM SET default_transaction_read_only = on; ")
-            self.server.sql("SELECT pg_reload_conf(); SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'lapse_provisioner'")
+            self.server.sql(
+                "SELECT pg_reload_conf(); SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'lapse_provisioner'"
+            )
             self.assertIn("the database has failed over to another server", self.revoke(grant, code=CONFLICT).stderr)
             self.assertEqual(session.ask("SELECT 1"), "1")
         self.server.sql("ALTER SYSTEM RESET default_transaction_read_only")
         self.server.sql("SELECT pg_reload_conf()")
-        eventually("the old server accepts writes again", lambda: self.server.sql("SHOW default_transaction_read_only") == "off")
+        eventually(
+            "the old server accepts writes again",
+            lambda: self.server.sql("SHOW default_transaction_read_only") == "off",
+        )
         self.server.sql("REVOKE orders_read FROM dev1 GRANTED BY lapse_provisioner")
 
     def test_replication_client_counts_as_a_standby_until_its_feedback_shows_otherwise(self):
         address = self.server.conninfo(host="127.0.0.1") + " application_name=newcomer"
-        with contextlib.closing(psycopg2.connect(address, connection_factory=psycopg2.extras.PhysicalReplicationConnection)) as connection:
+        with contextlib.closing(
+            psycopg2.connect(address, connection_factory=psycopg2.extras.PhysicalReplicationConnection)
+        ) as connection:
             stream = connection.cursor()
             stream.start_replication(start_lsn=self.server.sql("SELECT pg_current_wal_flush_lsn()"))
-            eventually("the client is streaming", lambda: self.server.sql("SELECT state FROM pg_stat_replication WHERE application_name = 'newcomer'") == "streaming")
-            self.assertIn("the standby newcomer (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0])
+            eventually(
+                "the client is streaming",
+                lambda: self.server.sql("SELECT state FROM pg_stat_replication WHERE application_name = 'newcomer'")
+                == "streaming",
+            )
+            self.assertIn(
+                "the standby newcomer (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0]
+            )
             stream.send_feedback(force=True)  # Like pg_receivewal, the client reports that it has replayed nothing.
-            eventually("the client is no longer reported as a standby", lambda: "newcomer" not in self.provisioner.check()[0])
+            eventually(
+                "the client is no longer reported as a standby", lambda: "newcomer" not in self.provisioner.check()[0]
+            )
 
     @unittest.skipUnless(shutil.which("pgbouncer"), "PgBouncer is not installed: install pgbouncer")
     @starts_own_provisioner
@@ -485,20 +582,32 @@ role.write = orders_write
         directory = private_directory("lapse-pooler-", unprivileged())
         self.addCleanup(shutil.rmtree, directory)
         (directory / "users").write_text('"lapse_provisioner" ""\n')
-        (directory / "conf").write_text(f"[databases]\n* = host={self.server.dir} port={self.server.port}\n[pgbouncer]\nlisten_addr =\nunix_socket_dir = {directory}\n"
-                                        f"listen_port = 5432\nauth_type = trust\nauth_file = {directory}/users\nignore_startup_parameters = extra_float_digits\n")
-        pooler = subprocess.Popen(["pgbouncer", "-q", directory / "conf"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, **unprivileged())
+        (directory / "conf").write_text(
+            f"[databases]\n* = host={self.server.dir} port={self.server.port}\n[pgbouncer]\nlisten_addr =\nunix_socket_dir = {directory}\n"
+            f"listen_port = 5432\nauth_type = trust\nauth_file = {directory}/users\nignore_startup_parameters = extra_float_digits\n"
+        )
+        pooler = subprocess.Popen(
+            ["pgbouncer", "-q", directory / "conf"],
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            **unprivileged(),
+        )
         self.addCleanup(pooler.wait)
         self.addCleanup(pooler.kill)
         eventually("PgBouncer is listening", lambda: (directory / ".s.PGSQL.5432").exists())
-        self.provisioner = self.start_provisioner("pooler", server=f"host={directory} port=5432 user=lapse_provisioner dbname=orders")
+        self.provisioner = self.start_provisioner(
+            "pooler", server=f"host={directory} port=5432 user=lapse_provisioner dbname=orders"
+        )
         self.assertIn("there is a connection pooler in between", self.provisioner.check()[0])
         self.assert_conflict(self.grant(), "there is a connection pooler in between")
 
     def test_role_that_can_log_in_directly_prevents_an_enforced_outcome(self):
         self.server.sql("ALTER ROLE orders_read LOGIN")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read NOLOGIN")
-        self.assertIn("any former member of the role orders_read may be able to log in as that role: ALTER ROLE orders_read NOLOGIN", self.provisioner.check()[0])
+        self.assertIn(
+            "any former member of the role orders_read may be able to log in as that role: ALTER ROLE orders_read NOLOGIN",
+            self.provisioner.check()[0],
+        )
         grant = self.grant()
         self.assert_conflict(grant, "may be able to log in as that role")
         self.server.sql("ALTER ROLE orders_read VALID UNTIL '1970-01-01'")  # This invalidates any password of the role.
@@ -508,7 +617,9 @@ role.write = orders_write
     def test_prepared_transaction_is_reported(self):
         grant = self.grant("write")
         with self.server.session("dev1", "orders") as session:
-            session.ask("SET ROLE orders_write; BEGIN; SELECT pg_advisory_xact_lock(1); PREPARE TRANSACTION 'order 4711'")
+            session.ask(
+                "SET ROLE orders_write; BEGIN; SELECT pg_advisory_xact_lock(1); PREPARE TRANSACTION 'order 4711'"
+            )
         self.assert_conflict(grant, "the prepared transaction 'order 4711'")
         self.server.sql("ROLLBACK PREPARED 'order 4711'", "orders")
         wait_enforced(self.cluster, grant)
@@ -516,20 +627,63 @@ role.write = orders_write
     @starts_own_provisioner
     def test_access_that_persists_without_a_connection_is_reported(self):
         """The database user dev1 owns a schema, so objects that it creates can outlast its connection."""
-        self.server.sql("CREATE SCHEMA dev1 AUTHORIZATION dev1; GRANT CONNECT ON DATABASE orders TO dev1; CREATE TABLE ledger (id INT); ALTER TABLE ledger OWNER TO orders_write; "
-                        "CREATE TABLE notes (id INT); GRANT ALL ON notes TO orders_write", "orders")
+        self.server.sql(
+            "CREATE SCHEMA dev1 AUTHORIZATION dev1; GRANT CONNECT ON DATABASE orders TO dev1; CREATE TABLE ledger (id INT); ALTER TABLE ledger OWNER TO orders_write; "
+            "CREATE TABLE notes (id INT); GRANT ALL ON notes TO orders_write",
+            "orders",
+        )
         self.provisioner = self.start_provisioner("leftovers", "account.dev1 = user:dev1")
         as_reader = "GRANT USAGE, CREATE ON SCHEMA dev1 TO orders_read; SET ROLE orders_read; "
         for action, user, does, reason, undo in [
-            ("read", "dev1", as_reader + "CREATE VIEW dev1.spy AS SELECT * FROM ledger; GRANT SELECT ON dev1.spy TO dev1", "view dev1.spy still runs with the privileges of orders_read", "DROP VIEW dev1.spy"),
-            ("read", "dev1", as_reader + "CREATE FUNCTION dev1.f() RETURNS INT SECURITY DEFINER RETURN 1", "function dev1.f() still runs with the privileges of orders_read", "DROP FUNCTION dev1.f"),
-            ("write", "dev1", "SET ROLE orders_write; GRANT SELECT (id) ON ledger TO dev1", "REVOKE ALL ON public.ledger FROM dev1", "DROP TABLE ledger"),
-            ("write", "dev1", "CREATE FUNCTION dev1.t() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'; CREATE TRIGGER t BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION dev1.t()",
-             "the trigger t of public.notes runs dev1.t(), which is owned by dev1", "DROP TABLE notes"),
-            ("write", "postgres", "GRANT orders_read TO orders_write WITH ADMIN OPTION; SET ROLE orders_write; GRANT orders_read TO dev1",
-             "a user acting as orders_write has granted orders_read to dev1", "REVOKE orders_read FROM dev1 GRANTED BY orders_write; REVOKE ADMIN OPTION FOR orders_read FROM orders_write"),
-            ("read", "postgres", "CREATE ROLE lead; GRANT orders_read TO lead; GRANT lead TO dev1", "dev1 already has the role orders_read", "DROP ROLE lead"),
-            ("read", "postgres", "ALTER ROLE dev1 RENAME TO dev9", "dev1 may have been renamed to dev9", "ALTER ROLE dev9 RENAME TO dev1; REVOKE orders_read FROM dev1"),
+            (
+                "read",
+                "dev1",
+                as_reader + "CREATE VIEW dev1.spy AS SELECT * FROM ledger; GRANT SELECT ON dev1.spy TO dev1",
+                "view dev1.spy still runs with the privileges of orders_read",
+                "DROP VIEW dev1.spy",
+            ),
+            (
+                "read",
+                "dev1",
+                as_reader + "CREATE FUNCTION dev1.f() RETURNS INT SECURITY DEFINER RETURN 1",
+                "function dev1.f() still runs with the privileges of orders_read",
+                "DROP FUNCTION dev1.f",
+            ),
+            (
+                "write",
+                "dev1",
+                "SET ROLE orders_write; GRANT SELECT (id) ON ledger TO dev1",
+                "REVOKE ALL ON public.ledger FROM dev1",
+                "DROP TABLE ledger",
+            ),
+            (
+                "write",
+                "dev1",
+                "CREATE FUNCTION dev1.t() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'; CREATE TRIGGER t BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION dev1.t()",
+                "the trigger t of public.notes runs dev1.t(), which is owned by dev1",
+                "DROP TABLE notes",
+            ),
+            (
+                "write",
+                "postgres",
+                "GRANT orders_read TO orders_write WITH ADMIN OPTION; SET ROLE orders_write; GRANT orders_read TO dev1",
+                "a user acting as orders_write has granted orders_read to dev1",
+                "REVOKE orders_read FROM dev1 GRANTED BY orders_write; REVOKE ADMIN OPTION FOR orders_read FROM orders_write",
+            ),
+            (
+                "read",
+                "postgres",
+                "CREATE ROLE lead; GRANT orders_read TO lead; GRANT lead TO dev1",
+                "dev1 already has the role orders_read",
+                "DROP ROLE lead",
+            ),
+            (
+                "read",
+                "postgres",
+                "ALTER ROLE dev1 RENAME TO dev9",
+                "dev1 may have been renamed to dev9",
+                "ALTER ROLE dev9 RENAME TO dev1; REVOKE orders_read FROM dev1",
+            ),
         ]:
             with self.subTest(reason):
                 grant = self.grant(action)
@@ -543,9 +697,15 @@ role.write = orders_write
     def test_application_account_is_never_modified(self):
         with self.server.session("app", "orders") as application:
             grant = self.cluster.request_active(resource=self.resource, subject="user:app")
-            eventually("the log reports a possible application account", lambda: "it may be an application's account" in self.provisioner.log())
+            eventually(
+                "the log reports a possible application account",
+                lambda: "it may be an application's account" in self.provisioner.log(),
+            )
             self.revoke(grant)
-            self.assertIn("the role was not granted: app has other privileges", self.cluster.said("operator", "evidence", grant.id))
+            self.assertIn(
+                "the role was not granted: app has other privileges",
+                self.cluster.said("operator", "evidence", grant.id),
+            )
             self.assertEqual(application.ask("SELECT 'the shop works'"), "the shop works")
             self.assertFalse(self.has_role("app", "orders_read"))
 
@@ -561,22 +721,35 @@ role.write = orders_write
 
     def test_grant_for_a_missing_account_is_logged_and_has_no_effect(self):
         self.cluster.request_active(subject=principal("dev2"), actions=["read"], duration_ms=60_000)
-        eventually("the log reports the missing account", lambda: re.search("no account dev2|account dev2 .* does not exist", self.provisioner.log()))
+        eventually(
+            "the log reports the missing account",
+            lambda: re.search("no account dev2|account dev2 .* does not exist", self.provisioner.log()),
+        )
 
     def test_check_reports_missing_server_setup(self):
-        others = ("orders: grants are ignored for these accounts, which have other privileges and may belong to applications: app. For a personal account, add "
-                  "account.NAME = user:NAME to [database orders], or see people-role in lapse-provisioner(5)\n")
-        self.assertEqual(self.provisioner.check(), (others + "the configuration is valid, and the servers are ready\n", 0))
-        self.server.sql("REVOKE pg_signal_backend, pg_read_all_stats FROM lapse_provisioner; REVOKE ADMIN OPTION FOR orders_read FROM lapse_provisioner; GRANT orders_write TO app")
+        others = (
+            "orders: grants are ignored for these accounts, which have other privileges and may belong to applications: app. For a personal account, add "
+            "account.NAME = user:NAME to [database orders], or see people-role in lapse-provisioner(5)\n"
+        )
+        self.assertEqual(
+            self.provisioner.check(), (others + "the configuration is valid, and the servers are ready\n", 0)
+        )
+        self.server.sql(
+            "REVOKE pg_signal_backend, pg_read_all_stats FROM lapse_provisioner; REVOKE ADMIN OPTION FOR orders_read FROM lapse_provisioner; GRANT orders_write TO app"
+        )
         output, code = self.provisioner.check()
         for line in output.replace(others, "").splitlines():
             self.server.sql(line.split(": ")[-1])  # Runs the SQL exactly as it is printed.
         self.assertEqual(self.provisioner.check()[1], 0)
-        self.assertEqual(output.replace(others, "").splitlines(), [
-            "orders: lapse_provisioner cannot terminate sessions: GRANT pg_signal_backend TO lapse_provisioner",
-            "orders: lapse_provisioner cannot see session activity or standby addresses: GRANT pg_read_all_stats TO lapse_provisioner",
-            "orders: lapse_provisioner cannot grant the role orders_read to other accounts: GRANT orders_read TO lapse_provisioner WITH ADMIN OPTION",
-            "orders: app has the role orders_write permanently, granted by postgres: REVOKE orders_write FROM app"])
+        self.assertEqual(
+            output.replace(others, "").splitlines(),
+            [
+                "orders: lapse_provisioner cannot terminate sessions: GRANT pg_signal_backend TO lapse_provisioner",
+                "orders: lapse_provisioner cannot see session activity or standby addresses: GRANT pg_read_all_stats TO lapse_provisioner",
+                "orders: lapse_provisioner cannot grant the role orders_read to other accounts: GRANT orders_read TO lapse_provisioner WITH ADMIN OPTION",
+                "orders: app has the role orders_write permanently, granted by postgres: REVOKE orders_write FROM app",
+            ],
+        )
         self.assertEqual(code, 1)
 
 

@@ -28,16 +28,27 @@ READ = "SELECT COUNT(*) FROM orders.lines"
 
 @unittest.skipUnless(is_installed(), "MariaDB is not installed: install the package mariadb-server")
 class OnMariadb(unittest.TestCase):
-    port, = free_ports(1)
-    settings = ["--performance-schema=ON", "--log-bin=binlog", "--server-id=1", "--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}"]
+    (port,) = free_ports(1)
+    settings = [
+        "--performance-schema=ON",
+        "--log-bin=binlog",
+        "--server-id=1",
+        "--skip-networking=0",
+        "--bind-address=127.0.0.1",
+        f"--port={port}",
+    ]
 
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
         cls.server = cls.enterClassContext(Mariadb(settings=cls.settings))
         rights = documents.block("docs/man/lapse-provisioner.5", "CREATE USER lapse_provisioner")
-        cls.server.sql(MARIADB + rights.replace(" IDENTIFIED VIA unix_socket", "") + "GRANT CREATE USER ON *.* TO lapse_provisioner;"  # The additional privilege is required for login = yes.
-                       "GRANT orders_write TO lapse_provisioner WITH ADMIN OPTION;")
+        cls.server.sql(
+            MARIADB
+            + rights.replace(" IDENTIFIED VIA unix_socket", "")
+            + "GRANT CREATE USER ON *.* TO lapse_provisioner;"  # The additional privilege is required for login = yes.
+            "GRANT orders_write TO lapse_provisioner WITH ADMIN OPTION;"
+        )
 
     def reach(self, server, name):
         """Writes the option file that the provisioner uses to connect to the server, and returns its path."""
@@ -51,8 +62,16 @@ class OnMariadb(unittest.TestCase):
     def start_provisioner(self, more=""):
         name = self._testMethodName[-30:].strip("_") + "2" * (more != "")
         self.resource = f"db/prod/{name}"  # Each test has its own resource, so that no revocation waits for a provisioner that another test has killed.
-        self.provisioner = Provisioner(self.cluster, name, f"[database orders]\nkind = mariadb\nresource = {self.resource}\n"
-                                       f"server = {self.reach(self.server, 'orders')}\nrole.read = orders_read\nrole.write = orders_write\nlogin = yes\n{more}").start().wait_settled()
+        self.provisioner = (
+            Provisioner(
+                self.cluster,
+                name,
+                f"[database orders]\nkind = mariadb\nresource = {self.resource}\n"
+                f"server = {self.reach(self.server, 'orders')}\nrole.read = orders_read\nrole.write = orders_write\nlogin = yes\n{more}",
+            )
+            .start()
+            .wait_settled()
+        )
         self.addCleanup(self.provisioner.stop)
 
     def grant(self):
@@ -80,7 +99,9 @@ class OnMariadb(unittest.TestCase):
 class MariadbWithPerformanceSchema(OnMariadb):
     def test_grant_gives_a_role_and_revocation_closes_all_connections(self):
         grant = self.grant()
-        others, theirs = self.begin("app", "SELECT SLEEP(600)", "SLEEP(600)"), self.begin("dev1", READ + "; SELECT SLEEP(601)", "SLEEP(601)")
+        others, theirs = self.begin("app", "SELECT SLEEP(600)", "SLEEP(600)"), self.begin(
+            "dev1", READ + "; SELECT SLEEP(601)", "SLEEP(601)"
+        )
         self.revoke(grant)
         self.assertEqual((self.is_running(theirs), self.is_running(others)), (False, True))
         self.assertEqual(self.server.sql("SELECT User FROM mysql.roles_mapping WHERE Admin_option = 'N'"), "shop")
@@ -127,7 +148,9 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.addCleanup(self.server.sql, "GRANT SHOW VIEW ON *.* TO lapse_provisioner; DROP DATABASE views")
         self.provisioner.start().wait_settled(2)
         grant = self.grant()
-        self.server.sql("GRANT SHOW VIEW ON *.* TO lapse_provisioner; CREATE DEFINER=orders_read VIEW views.spy AS SELECT * FROM orders.lines")
+        self.server.sql(
+            "GRANT SHOW VIEW ON *.* TO lapse_provisioner; CREATE DEFINER=orders_read VIEW views.spy AS SELECT * FROM orders.lines"
+        )
         self.assertIn("the view views.spy still runs", self.revoke(grant, CONFLICT))
         self.server.sql("DROP VIEW views.spy")
         wait_enforced(self.cluster, grant)
@@ -135,8 +158,13 @@ class MariadbWithPerformanceSchema(OnMariadb):
     def test_G5_privileges_of_other_accounts_are_no_evidence(self):
         """An account that may read the whole database mysql sees the privileges of all accounts in information_schema."""
         self.provisioner.stop()
-        self.server.sql("REVOKE SHOW VIEW ON *.* FROM lapse_provisioner; GRANT SELECT ON mysql.* TO lapse_provisioner; CREATE DATABASE views")
-        self.addCleanup(self.server.sql, "GRANT SHOW VIEW ON *.* TO lapse_provisioner; REVOKE SELECT ON mysql.* FROM lapse_provisioner; DROP DATABASE views")
+        self.server.sql(
+            "REVOKE SHOW VIEW ON *.* FROM lapse_provisioner; GRANT SELECT ON mysql.* TO lapse_provisioner; CREATE DATABASE views"
+        )
+        self.addCleanup(
+            self.server.sql,
+            "GRANT SHOW VIEW ON *.* TO lapse_provisioner; REVOKE SELECT ON mysql.* FROM lapse_provisioner; DROP DATABASE views",
+        )
         self.provisioner.start().wait_settled(2)
         grant = self.grant()
         self.server.sql("CREATE DEFINER=orders_read VIEW views.spy AS SELECT * FROM orders.lines")
@@ -148,14 +176,21 @@ class MariadbWithPerformanceSchema(OnMariadb):
         shop, grant = self.begin("shop", READ + "; SELECT SLEEP(602)", "SLEEP(602)"), self.grant()
         self.provisioner.stop(signal.SIGKILL)
         self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed", code=None)
-        self.assertEqual(self.provisioner.check()[0].splitlines()[:2], [
-            "orders: a user with the role orders_write can create events, triggers or privileges that outlast the grant: REVOKE EVENT, TRIGGER ON orders.* FROM orders_write",
-            "orders: shop has the role orders_read, which does not come from a Lapse grant; it remains until you revoke it manually"])
+        self.assertEqual(
+            self.provisioner.check()[0].splitlines()[:2],
+            [
+                "orders: a user with the role orders_write can create events, triggers or privileges that outlast the grant: REVOKE EVENT, TRIGGER ON orders.* FROM orders_write",
+                "orders: shop has the role orders_read, which does not come from a Lapse grant; it remains until you revoke it manually",
+            ],
+        )
         self.provisioner.start().wait_settled(2)
         self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
         self.assertTrue(self.is_running(shop))
         requested = self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:shop")
-        eventually("the log reports the existing role", lambda: "shop already has the role orders_read" in self.provisioner.log())
+        eventually(
+            "the log reports the existing role",
+            lambda: "shop already has the role orders_read" in self.provisioner.log(),
+        )
         self.cluster.lapse("operator", "revoke", requested.id, "--reason", "over", "--until", "committed", code=None)
         eventually("the grant has ended", lambda: f"grant ended grant={requested.id}" in self.provisioner.log())
         self.assertTrue(self.is_running(shop))
@@ -170,7 +205,9 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.provisioner.stop()
         self.revoke(grant, ABSENT)
         self.addCleanup(self.server.sql, "DROP ROLE IF EXISTS team")
-        self.server.sql("CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1; REVOKE orders_read FROM dev1, dev1@'10.%'")
+        self.server.sql(
+            "CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1; REVOKE orders_read FROM dev1, dev1@'10.%'"
+        )
         self.provisioner.start()
         wait_scanned(self.cluster, self.resource)
         self.assertEqual(outcome(self.cluster, grant), FAILED)
@@ -184,12 +221,36 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.server.sql("CREATE DATABASE scratch; GRANT ALL ON scratch.* TO dev1")
         self.start_provisioner("account.dev1 = user:dev1\n")
         for user, does, reason, undo in [
-            ("dev1", "CREATE DEFINER=CURRENT_ROLE VIEW scratch.`s\npy` AS SELECT * FROM orders.lines", "the view scratch.s<U+000A>py still runs with the privileges of the role orders_read", "DROP VIEW scratch.`s\npy`"),
-            ("dev1", "CREATE DEFINER=CURRENT_ROLE PROCEDURE scratch.p() " + READ, "the procedure scratch.p still runs", "DROP PROCEDURE scratch.p"),
-            ("dev1", "CREATE DEFINER=CURRENT_ROLE EVENT scratch.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM orders.lines", "the event scratch.e still runs", "DROP EVENT scratch.e"),
-            ("root", "CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1", "dev1 already has the role orders_read", "DROP ROLE team"),
-            ("root", "RENAME USER dev1 TO dev9, dev1@'10.%' TO dev9@'10.%'", "dev1 may have been renamed to dev9",
-             "RENAME USER dev9 TO dev1, dev9@'10.%' TO dev1@'10.%'; REVOKE orders_read FROM dev1, dev1@'10.%'; ALTER USER dev1, dev1@'10.%' ACCOUNT LOCK"),
+            (
+                "dev1",
+                "CREATE DEFINER=CURRENT_ROLE VIEW scratch.`s\npy` AS SELECT * FROM orders.lines",
+                "the view scratch.s<U+000A>py still runs with the privileges of the role orders_read",
+                "DROP VIEW scratch.`s\npy`",
+            ),
+            (
+                "dev1",
+                "CREATE DEFINER=CURRENT_ROLE PROCEDURE scratch.p() " + READ,
+                "the procedure scratch.p still runs",
+                "DROP PROCEDURE scratch.p",
+            ),
+            (
+                "dev1",
+                "CREATE DEFINER=CURRENT_ROLE EVENT scratch.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM orders.lines",
+                "the event scratch.e still runs",
+                "DROP EVENT scratch.e",
+            ),
+            (
+                "root",
+                "CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1",
+                "dev1 already has the role orders_read",
+                "DROP ROLE team",
+            ),
+            (
+                "root",
+                "RENAME USER dev1 TO dev9, dev1@'10.%' TO dev9@'10.%'",
+                "dev1 may have been renamed to dev9",
+                "RENAME USER dev9 TO dev1, dev9@'10.%' TO dev1@'10.%'; REVOKE orders_read FROM dev1, dev1@'10.%'; ALTER USER dev1, dev1@'10.%' ACCOUNT LOCK",
+            ),
         ]:
             with self.subTest(reason):
                 grant = self.grant()
@@ -204,7 +265,11 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.server.sql("SET GLOBAL init_connect = 'SET @company = 1'")
         grant = self.grant()
         self.assertEqual(self.server.query("dev1", "SELECT CURRENT_ROLE(), @company").stdout, "orders_read\t1\n")
-        for settings in "sql_mode = 'ORACLE'", "max_prepared_stmt_count = 0", "collation_connection = 'ucs2_general_ci'":
+        for settings in (
+            "sql_mode = 'ORACLE'",
+            "max_prepared_stmt_count = 0",
+            "collation_connection = 'ucs2_general_ci'",
+        ):
             with self.subTest(settings):
                 self.server.sql(f"SET GLOBAL {settings}")
                 app = self.server.query("app", "SELECT 1")
@@ -216,37 +281,67 @@ class MariadbWithPerformanceSchema(OnMariadb):
     def test_check_prints_the_sql_for_what_is_missing(self):
         self.server.sql("REVOKE ALL, GRANT OPTION FROM lapse_provisioner")
         output = self.provisioner.check()[0]
-        self.assertIn("the provisioner cannot see which accounts have a role: GRANT SELECT ON mysql.roles_mapping TO 'lapse_provisioner'@'%'\n", output)
+        self.assertIn(
+            "the provisioner cannot see which accounts have a role: GRANT SELECT ON mysql.roles_mapping TO 'lapse_provisioner'@'%'\n",
+            output,
+        )
         while "GRANT" in output:
             self.server.sql("; ".join(line.split(": ")[-1] for line in output.splitlines() if ": GRANT" in line))
             output = self.provisioner.check()[0]
-        self.assertIn("the role orders_write can create events, triggers or privileges", output)  # This finding is unrelated to the missing privileges.
+        self.assertIn(
+            "the role orders_write can create events, triggers or privileges", output
+        )  # This finding is unrelated to the missing privileges.
 
     def test_application_account_is_never_modified(self):
         app = self.begin("app", "SELECT SLEEP(603)", "SLEEP(603)")
         self.revoke(self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:app"))
-        eventually("the log reports a possible application account", lambda: "it may be an application's account" in self.provisioner.log())
+        eventually(
+            "the log reports a possible application account",
+            lambda: "it may be an application's account" in self.provisioner.log(),
+        )
         self.assertTrue(self.is_running(app))
 
     def test_unconfigured_replica_and_prepared_transaction_are_reported(self):
         grant = self.grant()
-        self.server.query("dev1", "XA START 'order 4711'; INSERT INTO orders.lines VALUES (1); XA END 'order 4711'; XA PREPARE 'order 4711'")
+        self.server.query(
+            "dev1",
+            "XA START 'order 4711'; INSERT INTO orders.lines VALUES (1); XA END 'order 4711'; XA PREPARE 'order 4711'",
+        )
         self.assertIn("the prepared transaction 'order 4711' may belong to this account", self.revoke(grant, CONFLICT))
         self.server.sql("XA ROLLBACK 'order 4711'")
         wait_enforced(self.cluster, grant)
-        reader = subprocess.Popen(["mariadb-binlog", "--no-defaults", "--read-from-remote-server", "--stop-never", f"--socket={self.server.socket}", "--user=copier", "binlog.000001"],
-                                  stdout=subprocess.DEVNULL)
+        reader = subprocess.Popen(
+            [
+                "mariadb-binlog",
+                "--no-defaults",
+                "--read-from-remote-server",
+                "--stop-never",
+                f"--socket={self.server.socket}",
+                "--user=copier",
+                "binlog.000001",
+            ],
+            stdout=subprocess.DEVNULL,
+        )
         self.addCleanup(reader.wait)
         self.addCleanup(reader.kill)
-        eventually("the check reports the replica", lambda: "the replica localhost is not managed by the provisioner" in self.provisioner.check()[0])
+        eventually(
+            "the check reports the replica",
+            lambda: "the replica localhost is not managed by the provisioner" in self.provisioner.check()[0],
+        )
         self.assertIn("the replica localhost is not managed by the provisioner", self.revoke(self.grant(), CONFLICT))
 
     def test_sessions_on_a_configured_replica_are_terminated(self):
         self.provisioner.stop()
-        self.addCleanup(self.server.sql, "KILL USER copier")  # Otherwise the server lists the stopped replica until its next writes.
+        self.addCleanup(
+            self.server.sql, "KILL USER copier"
+        )  # Otherwise the server lists the stopped replica until its next writes.
         replica = self.enterContext(Mariadb(settings=["--server-id=2"]))
-        replica.sql(f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.port}, master_user='copier', master_log_file='binlog.000001', master_log_pos=4; START SLAVE")
-        eventually("the accounts are replicated", lambda: replica.query("lapse_provisioner", "SELECT 1").returncode == 0)
+        replica.sql(
+            f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.port}, master_user='copier', master_log_file='binlog.000001', master_log_pos=4; START SLAVE"
+        )
+        eventually(
+            "the accounts are replicated", lambda: replica.query("lapse_provisioner", "SELECT 1").returncode == 0
+        )
         self.start_provisioner(f"server.localhost = {self.reach(replica, 'replica')}\n")
         grant = self.grant()
         eventually("dev1 can read on the replica", lambda: replica.query("dev1", READ).returncode == 0)
@@ -255,7 +350,9 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.addCleanup(theirs.kill)
         hidden = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '%seconds%' AND info NOT LIKE '%processlist%'"
         eventually("dev1's statement is running on the replica", lambda: replica.sql(hidden) == "1")
-        self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))  # performance_schema is disabled on the replica.
+        self.assertIn(
+            "may belong to dev1", self.revoke(grant, CONFLICT)
+        )  # performance_schema is disabled on the replica.
         self.assertIn("account is locked", replica.query("dev1", READ).stderr)
 
 
@@ -277,7 +374,9 @@ class MariadbWithDefaults(OnMariadb):
         self.provisioner.start().wait_settled(2)
         grant = self.grant()
         hidden = self.begin("dev1", "CALL orders.report(600)", "seconds")
-        self.server.sql("GRANT PROCESS ON *.* TO lapse_provisioner")  # The provisioner's connection still lacks the privilege.
+        self.server.sql(
+            "GRANT PROCESS ON *.* TO lapse_provisioner"
+        )  # The provisioner's connection still lacks the privilege.
         self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))
         self.server.sql(f"KILL {hidden}")
         wait_enforced(self.cluster, grant)

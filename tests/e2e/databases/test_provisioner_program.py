@@ -52,7 +52,11 @@ class ScanByAProgram(unittest.TestCase):
         self.sessions.mkdir()
         program.write_text(SESSIONS_PROGRAM)
         program.chmod(0o755)
-        self.provisioner = Provisioner(self.cluster, "directory", f"[database directory]\nkind = exec\nresource = {self.resource}\ncommand = {program}\nrole.read = readers\n")
+        self.provisioner = Provisioner(
+            self.cluster,
+            "directory",
+            f"[database directory]\nkind = exec\nresource = {self.resource}\ncommand = {program}\nrole.read = readers\n",
+        )
         self.addCleanup(self.provisioner.stop)
         self.provisioner.start().wait_settled()
 
@@ -72,20 +76,41 @@ class ScanByAProgram(unittest.TestCase):
         self.provisioner.stop()
         self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=ABSENT)
         original = self.provisioner.path.read_text()
-        changed = [original + "user = staff_${name}\n", original + f"account.other = {principal('dev1')}\n", original.replace("role.read", "role.select")]
+        changed = [
+            original + "user = staff_${name}\n",
+            original + f"account.other = {principal('dev1')}\n",
+            original.replace("role.read", "role.select"),
+        ]
         (self.members / "dev1 readers").unlink()
         for text in changed:
             scans = self.provisioner.log().count("left by earlier processes")
             self.provisioner.path.write_text(text)
             self.provisioner.start().wait_settled(scans + 1)
             # Wait for a revocation, because the provisioner confirms it only after reporting its scan.
-            self.cluster.lapse("operator", "revoke", self.cluster.request_active(subject=principal("dev2"), actions=["connect"]).id, "--reason", "over")
-            eventually("the scan has no termination in progress", lambda: "SESSION" not in exposures(self.cluster, self.resource), pause_s=0.2)
+            self.cluster.lapse(
+                "operator",
+                "revoke",
+                self.cluster.request_active(subject=principal("dev2"), actions=["connect"]).id,
+                "--reason",
+                "over",
+            )
+            eventually(
+                "the scan has no termination in progress",
+                lambda: "SESSION" not in exposures(self.cluster, self.resource),
+                pause_s=0.2,
+            )
             self.assertEqual(self.provisioner.stop(), 0)
             self.assertTrue((self.sessions / "dev1").exists())
             self.assertNotEqual(outcome(self.cluster, grant), ENFORCED, text)
-        unrelated = original[original.index("[database"):].replace("directory]", "other]").replace(self.resource, "db/prod/other").replace("readers", "others")
-        self.provisioner.path.write_text(original + f"account.dev1 = {principal('dev1')}\n" + unrelated + "user = staff_${name}\n")
+        unrelated = (
+            original[original.index("[database") :]
+            .replace("directory]", "other]")
+            .replace(self.resource, "db/prod/other")
+            .replace("readers", "others")
+        )
+        self.provisioner.path.write_text(
+            original + f"account.dev1 = {principal('dev1')}\n" + unrelated + "user = staff_${name}\n"
+        )
         self.provisioner.start()
         wait_enforced(self.cluster, grant)
         self.assertEqual(list(self.sessions.iterdir()), [])
@@ -95,30 +120,50 @@ class ScanByAProgram(unittest.TestCase):
         grants = [self.cluster.request_active(subject=f"user:member{i}", actions=["read"]) for i in range(50)]
         eventually("every subject has a session", lambda: len(list(self.sessions.iterdir())) == len(grants))
         (self.cluster.dir / "broken").touch()
-        self.cluster.lapse("operator", "lock", "resource", self.resource, "--reason", "incident", "--until", "committed", "--yes")
-        eventually("the report is truncated", lambda: "TRUNCATED" in exposures(self.cluster, self.resource), pause_s=0.2)
+        self.cluster.lapse(
+            "operator", "lock", "resource", self.resource, "--reason", "incident", "--until", "committed", "--yes"
+        )
+        eventually(
+            "the report is truncated", lambda: "TRUNCATED" in exposures(self.cluster, self.resource), pause_s=0.2
+        )
         self.provisioner.stop()
         (self.cluster.dir / "broken").unlink()
         self.provisioner.start()
         eventually("the scan has stopped", lambda: "cannot complete the scan" in self.provisioner.log())
         eventually("the sessions are terminated", lambda: not list(self.sessions.iterdir()))
         self.assertEqual(self.provisioner.stop(), 0)
-        self.assertEqual((self.provisioner.log().count("left by earlier processes"), "ABSENT" in exposures(self.cluster, self.resource)), (1, True))
+        self.assertEqual(
+            (
+                self.provisioner.log().count("left by earlier processes"),
+                "ABSENT" in exposures(self.cluster, self.resource),
+            ),
+            (1, True),
+        )
 
 
 class ByAProgram(unittest.TestCase):
     def test_external_program_manages_access_to_an_unsupported_system(self):
         cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
         program, members = cluster.dir / "ldap-group", cluster.dir / "ldap-group.members"
-        port, = free_ports(1)
+        (port,) = free_ports(1)
         program.write_text(PROGRAM)
         program.chmod(0o755)
         members.write_text("outsider on-call team\n")
-        provisioner = Provisioner(cluster, "directory", f"[database directory]\nkind = exec\nresource = db/prod/orders\ncommand = {program}\nrole.read = on-call team\n[metrics]\nlisten = 127.0.0.1:{port}\n")
+        provisioner = Provisioner(
+            cluster,
+            "directory",
+            f"[database directory]\nkind = exec\nresource = db/prod/orders\ncommand = {program}\nrole.read = on-call team\n[metrics]\nlisten = 127.0.0.1:{port}\n",
+        )
         self.addCleanup(provisioner.stop)
         provisioner.start().wait_settled()
         self.assertIn("found a database role that was granted outside Lapse; it is left in place", provisioner.log())
-        self.assertEqual(provisioner.check(), ("directory: outsider has the role on-call team, which does not come from a Lapse grant; it remains until you revoke it manually\n", 1))
+        self.assertEqual(
+            provisioner.check(),
+            (
+                "directory: outsider has the role on-call team, which does not come from a Lapse grant; it remains until you revoke it manually\n",
+                1,
+            ),
+        )
         grant = cluster.request_active(actions=["read"])
         eventually("dev1 is a member", lambda: "dev1 on-call team\n" in members.read_text())
         page = fetch(port, "/metrics")[2]
@@ -126,13 +171,23 @@ class ByAProgram(unittest.TestCase):
         broken = cluster.dir / "ldap-group.members.broken"
         broken.touch()
         cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=CONFLICT)
-        self.assertIn("the directory can't be reached", cluster.lapse("operator", "barrier", grant.id, code=CONFLICT).stdout)
+        self.assertIn(
+            "the directory can't be reached", cluster.lapse("operator", "barrier", grant.id, code=CONFLICT).stdout
+        )
         broken.unlink()
         eventually("the removal is retried", lambda: members.read_text() == "outsider on-call team\n")
-        provisioner.path.write_text(provisioner.path.read_text().replace("= on-call team", "= nobody") + "[log]\nformat = json\n")
+        provisioner.path.write_text(
+            provisioner.path.read_text().replace("= on-call team", "= nobody") + "[log]\nformat = json\n"
+        )
         provisioner.send(signal.SIGHUP)
-        eventually("the reload lists the settings that require a restart", lambda: '"settings":"database directory.role"' in provisioner.log())
-        self.assertEqual((cluster.dir / "ldap-group.members.log").read_text().splitlines()[-1], f"end dev1 on-call team {grant.id} user:dev1 nothing")
+        eventually(
+            "the reload lists the settings that require a restart",
+            lambda: '"settings":"database directory.role"' in provisioner.log(),
+        )
+        self.assertEqual(
+            (cluster.dir / "ldap-group.members.log").read_text().splitlines()[-1],
+            f"end dev1 on-call team {grant.id} user:dev1 nothing",
+        )
         assert_conventional(self, page)
 
 

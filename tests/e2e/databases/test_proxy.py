@@ -20,7 +20,15 @@ import psycopg2.errors
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "servers"))
 
-from harness import LAPSE, Cluster, assert_conventional, eventually, free_ports, load_tests, principal  # noqa: E402, F401
+from harness import (
+    LAPSE,
+    Cluster,
+    assert_conventional,
+    eventually,
+    free_ports,
+    load_tests,
+    principal,
+)  # noqa: E402, F401
 from postgres import TRUST, Postgres, Session, programs, unprivileged  # noqa: E402
 from proxies import Process, fetch  # noqa: E402
 
@@ -36,7 +44,9 @@ GRANT SELECT ON orders TO orders_read, orders_write; GRANT UPDATE ON orders TO o
 
 
 class Proxy(Process):
-    def __init__(self, test, name="proxy", port=None, lease_ms=None, point="", identity="proxy1", is_advertised=False, **settings):
+    def __init__(
+        self, test, name="proxy", port=None, lease_ms=None, point="", identity="proxy1", is_advertised=False, **settings
+    ):
         self.point, self.identity, self.is_advertised = point, identity, is_advertised
         self.lease = f"lease-ms = {lease_ms}" if lease_ms else ""
         self.port, self.metrics_port = port or free_ports(1)[0], free_ports(1)[0]
@@ -46,12 +56,20 @@ class Proxy(Process):
 
     def write(self, name, settings):
         certificate, key, ca_file = self.cluster.pki.files(self.identity)
-        lines = {"resource": RESOURCE, "server": f"unix:{self.server.socket}", "database": "postgres", "role.read": "orders_read",
-                 "role.write": "orders_write", "statements": self.statements, **settings}
+        lines = {
+            "resource": RESOURCE,
+            "server": f"unix:{self.server.socket}",
+            "database": "postgres",
+            "role.read": "orders_read",
+            "role.write": "orders_write",
+            "statements": self.statements,
+            **settings,
+        }
         if "ca_file" in lines:
             lines["ca-file"] = lines.pop("ca_file")
         path = self.dir / f"{name}.conf"
-        path.write_text(f"""[cluster]
+        path.write_text(
+            f"""[cluster]
 endpoints = {",".join(node.endpoint for node in self.cluster.nodes)}
 certificate = {certificate}
 key = {key}
@@ -66,18 +84,26 @@ listen = 127.0.0.1:{self.metrics_port}
 listen = 127.0.0.1:{self.port}
 {f"address = postgresql://localhost:{self.port}" if self.is_advertised else ""}
 [database orders]
-""" + "".join(f"{key} = {value}\n" for key, value in lines.items()))
+"""
+            + "".join(f"{key} = {value}\n" for key, value in lines.items())
+        )
         return path
 
     # The Session class calls this method.
     def conninfo(self, user, database="orders", person="dev1"):
         certificate, key, ca_file = self.cluster.pki.files(person)
-        return (f"host=127.0.0.1 port={self.port} user={user} dbname={database} sslmode=verify-ca sslrootcert={ca_file} "
-                f"sslcert={certificate} sslkey={key}")
+        return (
+            f"host=127.0.0.1 port={self.port} user={user} dbname={database} sslmode=verify-ca sslrootcert={ca_file} "
+            f"sslcert={certificate} sslkey={key}"
+        )
 
     def psql(self, user, sql, **more):
-        return subprocess.run(["psql", "-XAtqv", "ON_ERROR_STOP=1", self.conninfo(user, **more), "-c", sql], stdin=subprocess.DEVNULL,
-                              capture_output=True, text=True)
+        return subprocess.run(
+            ["psql", "-XAtqv", "ON_ERROR_STOP=1", self.conninfo(user, **more), "-c", sql],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+        )
 
 
 @unittest.skipUnless(programs(), "PostgreSQL is not installed: install postgresql")
@@ -115,7 +141,9 @@ class ProxyCase(unittest.TestCase):
         return done.returncode == 0, done.stdout + done.stderr
 
     def is_enforced(self, grant):
-        return self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant).barrier.outcome == 1  # OUTCOME_ENFORCED
+        return (
+            self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant).barrier.outcome == 1
+        )  # OUTCOME_ENFORCED
 
     def wait_enforced(self, grant):
         eventually("no exposure matches the revocation", lambda: self.is_enforced(grant), pause_s=0.2)
@@ -146,26 +174,41 @@ class ProxyTest(ProxyCase):
         self.revoke(grant)
         self.assertNotIn(session.pid, self.backends())
         self.assert_told(session, "your access has ended: REVOKED: seen enough")
-        self.assertIn("no access to db/prod/orders: there is no active grant for it (NO_GRANT)\nHINT:  Request one: lapse request --resource db/prod/orders --action read ", self.proxy.psql("read", "select 1").stderr)
+        self.assertIn(
+            "no access to db/prod/orders: there is no active grant for it (NO_GRANT)\nHINT:  Request one: lapse request --resource db/prod/orders --action read ",
+            self.proxy.psql("read", "select 1").stderr,
+        )
         self.assertEqual(other.ask("select 1"), "1")
         self.assertEqual(self.server.started_at(), started)
         page = fetch(self.proxy.metrics_port, "/metrics")[2]
-        for counted in ('decisions_total{reason="ALLOWS"}', 'decisions_total{reason="NO_GRANT"}', "decision_seconds_count", "session_termination_seconds_count"):
+        for counted in (
+            'decisions_total{reason="ALLOWS"}',
+            'decisions_total{reason="NO_GRANT"}',
+            "decision_seconds_count",
+            "session_termination_seconds_count",
+        ):
             self.assertRegex(page, rf"\nlapse_guard_{re.escape(counted)} [1-9]")
         assert_conventional(self, page)
 
     def test_each_connection_is_one_use_of_its_grant(self):
         grant = self.grant()
-        self.assertEqual(self.session().ask("select 1"), "1")  # This is the second connection, because session() first makes a test connection.
+        self.assertEqual(
+            self.session().ask("select 1"), "1"
+        )  # This is the second connection, because session() first makes a test connection.
         self.revoke(grant)
-        used = eventually("both uses are recorded", lambda: (n := self.cluster.grants("auditor", "Get", grant_id=grant).grant.times_used) >= 2 and n)
+        used = eventually(
+            "both uses are recorded",
+            lambda: (n := self.cluster.grants("auditor", "Get", grant_id=grant).grant.times_used) >= 2 and n,
+        )
         self.assertEqual(used, 2)
 
     def test_every_other_end_of_a_grant_terminates_psql(self):
         ends = {
             "COMPLETED": lambda grant: self.cluster.grants("dev1", "Complete", grant_id=grant),
             "EXPIRED": lambda grant: None,
-            "LOCKED": lambda grant: self.cluster.lapse("operator", "lock", "subject", principal("dev1"), "--reason", "stolen laptop"),
+            "LOCKED": lambda grant: self.cluster.lapse(
+                "operator", "lock", "subject", principal("dev1"), "--reason", "stolen laptop"
+            ),
         }
         for why, end in ends.items():
             with self.subTest(why):
@@ -182,7 +225,11 @@ class ProxyTest(ProxyCase):
                 grant = self.grant("write")
                 session = self.session("write")
                 session.send("update orders set state = 'gone' || pg_sleep(0.1)")
-                eventually("the statement is running", lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active")
+                eventually(
+                    "the statement is running",
+                    lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}")
+                    == "active",
+                )
                 if kill:
                     self.proxy.stop(signal.SIGKILL)
                     self.ended(session)
@@ -198,7 +245,10 @@ class ProxyTest(ProxyCase):
         grant = self.grant("write")
         session = self.session("write")
         session.send("update orders set state = 'gone' || pg_sleep(1)")
-        eventually("the statement is running", lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active")
+        eventually(
+            "the statement is running",
+            lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active",
+        )
         self.proxy.send(signal.SIGSTOP)
         try:
             # The revocation does not report success, because the paused proxy cannot confirm and its watchdog might be paused too.
@@ -212,10 +262,18 @@ class ProxyTest(ProxyCase):
     def test_no_session_is_admitted_while_the_watchdog_is_frozen(self):
         self.grant()
         self.session()
-        watchdog = int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text().split()[0])
+        watchdog = int(
+            pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children")
+            .read_text()
+            .split()[0]
+        )
         os.kill(watchdog, signal.SIGSTOP)
         try:
-            eventually("the proxy logs that the watchdog is not responding", lambda: "the watchdog process that terminates sessions is not responding" in self.proxy.psql("read", "select 1").stderr)
+            eventually(
+                "the proxy logs that the watchdog is not responding",
+                lambda: "the watchdog process that terminates sessions is not responding"
+                in self.proxy.psql("read", "select 1").stderr,
+            )
         finally:
             os.kill(watchdog, signal.SIGCONT)
         self.session()
@@ -240,12 +298,22 @@ class ProxyTest(ProxyCase):
         def some_are_in():
             # On a busy machine some logins time out. New clients replace them.
             storm[:] = [client for client in storm if client.poll() is None]
-            storm.extend(subprocess.Popen(["psql", "-XAtq", self.proxy.conninfo("read"), "-c", "select pg_sleep(600)"], stdin=subprocess.DEVNULL,
-                                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(40 - len(storm)))
+            storm.extend(
+                subprocess.Popen(
+                    ["psql", "-XAtq", self.proxy.conninfo("read"), "-c", "select pg_sleep(600)"],
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.DEVNULL,
+                    stderr=subprocess.DEVNULL,
+                )
+                for _ in range(40 - len(storm))
+            )
             return len(self.backends()) > 5
+
         eventually("some clients have connected", some_are_in)
         enforced, output = self.revoked(grant)
-        if not enforced:  # A busy server may exceed the proxy's timeout of two seconds. The revocation then does not report success.
+        if (
+            not enforced
+        ):  # A busy server may exceed the proxy's timeout of two seconds. The revocation then does not report success.
             self.assertIn("the session was not terminated in time", output)
             eventually("the server has terminated all sessions", lambda: not self.backends())
         self.assertEqual(self.backends(), [])
@@ -261,7 +329,9 @@ class ProxyTest(ProxyCase):
         self.ended(session)
         for node in lost:
             node.resume()
-        self.assert_told(session, "FATAL:  terminating connection because the proxy has lost contact with the Lapse cluster (STALE)")
+        self.assert_told(
+            session, "FATAL:  terminating connection because the proxy has lost contact with the Lapse cluster (STALE)"
+        )
         self.session()
 
     def test_token_serves_as_the_password_without_a_certificate(self):
@@ -270,8 +340,13 @@ class ProxyTest(ProxyCase):
         conninfo = f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=require"
 
         def ask(password):
-            return subprocess.run(["psql", "-XAtq", conninfo, "-c", "select current_user"], capture_output=True, text=True,
-                                  env={**os.environ, "PGPASSWORD": password, "PGSSLCERT": "/none"})
+            return subprocess.run(
+                ["psql", "-XAtq", conninfo, "-c", "select current_user"],
+                capture_output=True,
+                text=True,
+                env={**os.environ, "PGPASSWORD": password, "PGSSLCERT": "/none"},
+            )
+
         eventually("the proxy has received the token", lambda: ask(token).stdout == "orders_read\n")
         denied = ask(token[:-1] + "x")
         self.assertEqual((denied.returncode, denied.stdout), (2, ""), denied.stderr)
@@ -279,17 +354,25 @@ class ProxyTest(ProxyCase):
     def test_rejected_user_gets_the_next_step(self):
         self.grant()
         self.session()
-        for user, database, more, reported in (("write", "orders", "", "lapse request --resource db/prod/orders --action write"),
-                                           ("read", "sales", "", 'database "sales" is not configured'),
-                                           ("read", "orders", " replication=database", "the proxy does not support replication connections"),
-                                           ("read", "orders", " options=-cpost_auth_delay=60", "SET it after connecting"),
-                                           ("read", "orders", " options=-S", "may contain only settings"),
-                                           ("read", "orders", " options=-csession_replication_role=replica", "permission denied to set parameter")):
+        for user, database, more, reported in (
+            ("write", "orders", "", "lapse request --resource db/prod/orders --action write"),
+            ("read", "sales", "", 'database "sales" is not configured'),
+            ("read", "orders", " replication=database", "the proxy does not support replication connections"),
+            ("read", "orders", " options=-cpost_auth_delay=60", "SET it after connecting"),
+            ("read", "orders", " options=-S", "may contain only settings"),
+            ("read", "orders", " options=-csession_replication_role=replica", "permission denied to set parameter"),
+        ):
             with self.subTest(reported):
-                done = subprocess.run(["psql", "-XAtq", self.proxy.conninfo(user, database) + more, "-c", "select 1"], capture_output=True, text=True)
+                done = subprocess.run(
+                    ["psql", "-XAtq", self.proxy.conninfo(user, database) + more, "-c", "select 1"],
+                    capture_output=True,
+                    text=True,
+                )
                 self.assertNotEqual(done.returncode, 0)
                 self.assertIn(reported, done.stderr)
-        plain = subprocess.run(["psql", self.proxy.conninfo("read").replace("verify-ca", "disable")], capture_output=True, text=True)
+        plain = subprocess.run(
+            ["psql", self.proxy.conninfo("read").replace("verify-ca", "disable")], capture_output=True, text=True
+        )
         self.assertIn("the proxy requires TLS", plain.stderr)
 
     def test_other_user_name_selects_the_least_privileged_granted_action(self):
@@ -297,23 +380,43 @@ class ProxyTest(ProxyCase):
         self.session("write")
         self.assertEqual(self.proxy.psql("dev1", "select current_user").stdout, "orders_write\n")
         self.grant("read")
-        eventually("the less privileged role is selected", lambda: self.proxy.psql("dev1", "select current_user").stdout == "orders_read\n")
+        eventually(
+            "the less privileged role is selected",
+            lambda: self.proxy.psql("dev1", "select current_user").stdout == "orders_read\n",
+        )
 
     def check(self):
-        return subprocess.run([LAPSE, "proxy", "--check", "--config", self.proxy.args[-1]], capture_output=True, text=True)
+        return subprocess.run(
+            [LAPSE, "proxy", "--check", "--config", self.proxy.args[-1]], capture_output=True, text=True
+        )
 
     def test_settings_of_the_shared_role_do_not_reach_the_next_user(self):
         self.grant()
         session = self.session()
-        for setting in ("search_path = evil", "statement_timeout = 1", "idle_session_timeout = 1", "default_transaction_read_only = on",
-                        "local_preload_libraries = 'none'", "plpgsql.extra_errors = 'all'"):
+        for setting in (
+            "search_path = evil",
+            "statement_timeout = 1",
+            "idle_session_timeout = 1",
+            "default_transaction_read_only = on",
+            "local_preload_libraries = 'none'",
+            "plpgsql.extra_errors = 'all'",
+        ):
             with self.subTest(setting):
                 # Leave read-only mode, which an earlier setting may have enabled and which blocks ALTER ROLE.
                 session.ask("do $$begin end$$; set default_transaction_read_only = off")
-                self.assertEqual(session.ask(f"alter role current_user set {setting}; alter role current_user in database postgres set {setting}"), "")
+                self.assertEqual(
+                    session.ask(
+                        f"alter role current_user set {setting}; alter role current_user in database postgres set {setting}"
+                    ),
+                    "",
+                )
                 name = setting.split()[0]
                 shown = self.proxy.psql("read", f"do $$begin perform pg_sleep(0.01); end$$; show {name}")
-                self.assertEqual((shown.returncode, shown.stdout.strip()), (0, self.server.sql(f"do $$begin end$$; show {name}")), shown.stderr)
+                self.assertEqual(
+                    (shown.returncode, shown.stdout.strip()),
+                    (0, self.server.sql(f"do $$begin end$$; show {name}")),
+                    shown.stderr,
+                )
                 self.assertEqual(self.server.sql("select setconfig from pg_db_role_setting"), "")
         self.assertEqual(self.check().returncode, 0, self.check().stdout)
         session.ask("alter role current_user set work_mem = '64kB'")
@@ -327,8 +430,13 @@ class ProxyTest(ProxyCase):
         self.addCleanup(lambda: (self.server.set_hba(TRUST), self.server.reload()))
 
         def past_the_proxy():
-            return subprocess.run(["psql", "-XAtqc", "select current_user", self.server.conninfo("orders_read", host="127.0.0.1")], capture_output=True,
-                                  text=True, env={**os.environ, "PGPASSWORD": "mine"})
+            return subprocess.run(
+                ["psql", "-XAtqc", "select current_user", self.server.conninfo("orders_read", host="127.0.0.1")],
+                capture_output=True,
+                text=True,
+                env={**os.environ, "PGPASSWORD": "mine"},
+            )
+
         grant = self.grant()
         self.session().ask("alter role current_user password 'mine'")
         self.assertIn("password authentication failed", past_the_proxy().stderr)
@@ -344,17 +452,24 @@ class ProxyTest(ProxyCase):
         self.assertTrue(self.revoked(self.grant("write"))[0], "no session has used this grant")
         further = self.grant()
         self.cluster.grants("dev1", "Complete", grant_id=again)
-        locked = self.cluster.lapse("operator", "lock", "subject", principal("dev1"), "--reason", "stolen laptop", code=None)
+        locked = self.cluster.lapse(
+            "operator", "lock", "subject", principal("dev1"), "--reason", "stolen laptop", code=None
+        )
         self.cluster.lapse("operator", "unlock", f"subject:{principal('dev1')}")
         for enforced, reported in ((locked.returncode == 0, locked.stdout + locked.stderr), self.revoked(further)):
             self.assertFalse(enforced, reported)
             self.assertIn("ALTER ROLE orders_read VALID UNTIL '1970-01-01'", reported)
         self.assertEqual(past_the_proxy().stdout, "orders_read\n")
         for of, reported in ((grant, False), (again, True)):
-            self.assertEqual("passwords-valid-for=orders_read" in self.cluster.lapse("auditor", "evidence", of, code=None).stdout, reported)
+            self.assertEqual(
+                "passwords-valid-for=orders_read" in self.cluster.lapse("auditor", "evidence", of, code=None).stdout,
+                reported,
+            )
         self.assertIn("ALTER ROLE orders_read VALID UNTIL '1970-01-01'", self.check().stdout)
         self.proxy.send(signal.SIGHUP)
-        eventually("the running proxy also logs the remedy", lambda: "ALTER ROLE orders_read VALID UNTIL" in self.proxy.log())
+        eventually(
+            "the running proxy also logs the remedy", lambda: "ALTER ROLE orders_read VALID UNTIL" in self.proxy.log()
+        )
         passwords = self.cluster.dir / "passwords"
         passwords.write_text("*:*:*:orders_read:mine\n")
         passwords.chmod(0o600)
@@ -362,7 +477,11 @@ class ProxyTest(ProxyCase):
         self.server.reload()
         self.addCleanup(self.proxy.write, "proxy", {})
         self.proxy.write("proxy", {"password-file": passwords})
-        eventually("the proxy logs the password login", lambda: "logs in as orders_read with a password, which any user of that role can change" in self.check().stdout)
+        eventually(
+            "the proxy logs the password login",
+            lambda: "logs in as orders_read with a password, which any user of that role can change"
+            in self.check().stdout,
+        )
         self.server.set_hba(TRUST)
         self.server.reload()
         with self.server.session("orders_read"):
@@ -371,15 +490,23 @@ class ProxyTest(ProxyCase):
             self.assertEqual(self.backends(), [])
 
     def test_persistent_objects_and_members_of_a_role_are_reported(self):
-        self.server.sql("grant orders_write to other; grant create on schema public to orders_read; grant all on orders to orders_write")
-        self.addCleanup(self.server.sql, "drop table if exists mine; revoke create on schema public from orders_read; "
-                        "revoke all on orders from orders_write; grant select, update on orders to orders_write")
+        self.server.sql(
+            "grant orders_write to other; grant create on schema public to orders_read; grant all on orders to orders_write"
+        )
+        self.addCleanup(
+            self.server.sql,
+            "drop table if exists mine; revoke create on schema public from orders_read; "
+            "revoke all on orders from orders_write; grant select, update on orders to orders_write",
+        )
         self.server.psql("orders_read", "create table mine as select 1 id")
         reported = self.check()
         self.assertEqual(reported.returncode, 1)
-        for text in ("other can become orders_write without the proxy: REVOKE orders_write FROM other",
-                     "objects created as orders_read remain after the grant expires, in schema public", "objects created as orders_read still exist: table public.mine",
-                     "orders_write can create triggers, which outlast the grant and run for every writer, on public.orders: REVOKE TRIGGER"):
+        for text in (
+            "other can become orders_write without the proxy: REVOKE orders_write FROM other",
+            "objects created as orders_read remain after the grant expires, in schema public",
+            "objects created as orders_read still exist: table public.mine",
+            "orders_write can create triggers, which outlast the grant and run for every writer, on public.orders: REVOKE TRIGGER",
+        ):
             self.assertIn(text, reported.stdout)
         self.server.sql("revoke orders_write from other")
         self.assertEqual(self.check().returncode, 0)
@@ -388,8 +515,13 @@ class ProxyTest(ProxyCase):
         """The settings apply as they do without the proxy, and do not affect the proxy's own queries."""
         self.grant()
         self.session()
-        of_database = {"search_path": "shop, public", "statement_timeout": "7s", "lock_timeout": "500ms", "idle_session_timeout": "1min",
-                       "client_connection_check_interval": "3s"}
+        of_database = {
+            "search_path": "shop, public",
+            "statement_timeout": "7s",
+            "lock_timeout": "500ms",
+            "idle_session_timeout": "1min",
+            "client_connection_check_interval": "3s",
+        }
         self.addCleanup(self.server.sql, "alter database postgres reset all")
         for name, value in of_database.items():
             self.server.sql(f"alter database postgres set {name} = {value if name == 'search_path' else repr(value)}")
@@ -397,17 +529,46 @@ class ProxyTest(ProxyCase):
             self.assertEqual(self.proxy.psql("read", f"show {name}").stdout.strip(), value)
         own = {"options": "-c search_path=mine,\\\\ yours --statement-timeout=3s", "application_name": "orders desk"}
         conninfo = self.proxy.conninfo("read") + "".join(f" {name}='{value}'" for name, value in own.items())
-        reported = subprocess.run(["psql", "-XAtq", conninfo, "-c", "show search_path", "-c", "show statement_timeout", "-c", "show application_name", "-c",
-                               "show timezone"], capture_output=True, text=True, env={**os.environ, "PGTZ": "Asia/Tokyo"})
-        self.assertRegex(reported.stdout, r"^mine, yours\n3s\nlapse:\w{26}:orders desk:\w{16}\nAsia/Tokyo\n$", reported.stderr)
+        reported = subprocess.run(
+            [
+                "psql",
+                "-XAtq",
+                conninfo,
+                "-c",
+                "show search_path",
+                "-c",
+                "show statement_timeout",
+                "-c",
+                "show application_name",
+                "-c",
+                "show timezone",
+            ],
+            capture_output=True,
+            text=True,
+            env={**os.environ, "PGTZ": "Asia/Tokyo"},
+        )
+        self.assertRegex(
+            reported.stdout, r"^mine, yours\n3s\nlapse:\w{26}:orders desk:\w{16}\nAsia/Tokyo\n$", reported.stderr
+        )
 
     def test_cancelling_stops_a_statement_and_leaves_the_connection(self):
         self.grant()
         other = self.session()
         client = psycopg2.connect(self.proxy.conninfo("read"))
         self.addCleanup(client.close)
-        canceller = threading.Timer(0, lambda: (eventually("the statement is running", lambda: self.server.sql(
-            f"select state from pg_stat_activity where pid = {client.get_backend_pid()}") == "active"), client.cancel()))
+        canceller = threading.Timer(
+            0,
+            lambda: (
+                eventually(
+                    "the statement is running",
+                    lambda: self.server.sql(
+                        f"select state from pg_stat_activity where pid = {client.get_backend_pid()}"
+                    )
+                    == "active",
+                ),
+                client.cancel(),
+            ),
+        )
         canceller.start()
         with client.cursor() as cursor:
             with self.assertRaises(psycopg2.errors.QueryCanceled):
@@ -427,17 +588,29 @@ class ProxyTest(ProxyCase):
         rows = self.cluster.dir / "rows"
         rows.write_text("".join(f"{n}\n" for n in range(50_000)))
         self.assertEqual(session.ask(f"\\copy t from '{rows}'\nselect count(*), sum(id) from t"), "50000|1249975000")
-        dump = subprocess.run(["pg_dump", "--data-only", "--table", "orders", self.proxy.conninfo("read")], capture_output=True, text=True)
+        dump = subprocess.run(
+            ["pg_dump", "--data-only", "--table", "orders", self.proxy.conninfo("read")], capture_output=True, text=True
+        )
         self.assertEqual((dump.returncode, dump.stdout.count("new")), (0, 100), dump.stderr)
         script = self.cluster.dir / "script.sql"
         script.write_text("\\startpipeline\nselect 1;\nselect count(*) from orders;\nselect 2;\n\\endpipeline\n")
-        bench = subprocess.run(["pgbench", "-n", "-M", "prepared", "-c", "4", "-t", "50", "-f", script, self.proxy.conninfo("read")],
-                               capture_output=True, text=True)
+        bench = subprocess.run(
+            ["pgbench", "-n", "-M", "prepared", "-c", "4", "-t", "50", "-f", script, self.proxy.conninfo("read")],
+            capture_output=True,
+            text=True,
+        )
         self.assertIn("number of failed transactions: 0", bench.stdout, bench.stderr)
-        big = subprocess.run(f"psql -XAtq '{self.proxy.conninfo('read')}' -v FETCH_COUNT=1000 -c \"copy (select repeat('x', 1000) from "
-                             "generate_series(1, 200000)) to stdout\" | wc -c", shell=True, capture_output=True, text=True)
+        big = subprocess.run(
+            f"psql -XAtq '{self.proxy.conninfo('read')}' -v FETCH_COUNT=1000 -c \"copy (select repeat('x', 1000) from "
+            'generate_series(1, 200000)) to stdout" | wc -c',
+            shell=True,
+            capture_output=True,
+            text=True,
+        )
         self.assertEqual(int(big.stdout), 200_200_000, big.stderr)
-        peak_kb = int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{self.proxy.process.pid}/status").read_text())[1])
+        peak_kb = int(
+            re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{self.proxy.process.pid}/status").read_text())[1]
+        )
         print(f"proxy: {peak_kb // 1024} MiB at most")
 
     def test_remote_server_is_reached_with_certificates(self):
@@ -448,8 +621,12 @@ class ProxyTest(ProxyCase):
             os.chmod(copy, mode)
             if unprivileged():
                 os.chown(copy, unprivileged()["user"], unprivileged()["group"])
-        self.server.configure({"ssl": "on", "ssl_cert_file": "postgres.pem", "ssl_key_file": "postgres.key", "ssl_ca_file": "ca.pem"})
-        self.server.set_hba(TRUST.replace("host all all 127.0.0.1/32 trust", "hostssl all all 127.0.0.1/32 trust clientcert=verify-ca"))
+        self.server.configure(
+            {"ssl": "on", "ssl_cert_file": "postgres.pem", "ssl_key_file": "postgres.key", "ssl_ca_file": "ca.pem"}
+        )
+        self.server.set_hba(
+            TRUST.replace("host all all 127.0.0.1/32 trust", "hostssl all all 127.0.0.1/32 trust clientcert=verify-ca")
+        )
         self.server.reload()
         certificate, key, ca_file = self.cluster.pki.files("proxy1")
         there = {"server": f"localhost:{self.server.port}", "certificate": certificate, "key": key, "ca-file": ca_file}
@@ -459,7 +636,9 @@ class ProxyTest(ProxyCase):
             grant = self.grant()
             session = self.session()
             self.assertEqual(session.ask("select ssl from pg_stat_ssl where pid = pg_backend_pid()"), "t")
-            self.assertEqual(session.ask("select sum(length(repeat('x', 1000))) from generate_series(1, 1000)"), "1000000")
+            self.assertEqual(
+                session.ask("select sum(length(repeat('x', 1000))) from generate_series(1, 1000)"), "1000000"
+            )
             big = self.proxy.psql("read", "select repeat('x', 1000) from generate_series(1, 20000)").stdout
             self.assertEqual(len(big), 20_020_000)
             self.revoke(grant)
@@ -473,12 +652,19 @@ class ProxyTest(ProxyCase):
         keys, export, changed = (self.cluster.dir / name for name in ("keys.json", "export.jsonl", "changed.jsonl"))
         keys.write_text(self.cluster.lapse("auditor", "audit", "keys").stdout)
         export.write_text(self.cluster.lapse("auditor", "audit", "export").stdout)
-        verify = lambda file, code: self.cluster.lapse("auditor", "audit", "verify", export, "--keys", keys, "--statements", file, code=code)  # noqa: E731
+        verify = lambda file, code: self.cluster.lapse(
+            "auditor", "audit", "verify", export, "--keys", keys, "--statements", file, code=code
+        )  # noqa: E731
         self.assertIn("verified as unmodified", verify(self.proxy.statements, None).stdout)
         text = self.proxy.statements.read_text()
-        for other in (text.replace("find me", "find ME"), "".join(line for line in text.splitlines(True) if "find me" not in line)):
+        for other in (
+            text.replace("find me", "find ME"),
+            "".join(line for line in text.splitlines(True) if "find me" not in line),
+        ):
             changed.write_text(other)
-            self.assertIn(f"the statement log of session {session} does not match its audit record", verify(changed, 2).stderr)
+            self.assertIn(
+                f"the statement log of session {session} does not match its audit record", verify(changed, 2).stderr
+            )
 
     def test_each_statement_is_logged_and_the_audit_record_has_the_digest(self):
         grant = self.grant()
@@ -490,7 +676,9 @@ class ProxyTest(ProxyCase):
         lines = [json.loads(line) for line in self.proxy.statements.read_text().splitlines()]
         own = [line for line in lines if line["backend"] == session.pid]
         self.assertEqual({line["grant"] for line in own}, {grant})
-        self.assertEqual([line.get("result", line.get("error")) for line in own][1:], ["SELECT 1", "ALTER ROLE", "22012"])
+        self.assertEqual(
+            [line.get("result", line.get("error")) for line in own][1:], ["SELECT 1", "ALTER ROLE", "22012"]
+        )
         self.assertNotIn("secret", str(own))
         evidence = self.cluster.lapse("auditor", "evidence", grant, code=None).stdout
         self.assertRegex(evidence, f"session={own[0]['session']} statements={len(own)} sha256=")

@@ -81,8 +81,12 @@ class AttackTest(ProxyCase):
         self.grant()
         self.session()
         for blank in "\v\f\r":
-            done = subprocess.run(["psql", "-XAtq", self.proxy.conninfo("read"), "-c", "show default_transaction_read_only"], capture_output=True, text=True,
-                                  env={**os.environ, "PGTZ": f"UTC{blank}-cdefault_transaction_read_only=on"})
+            done = subprocess.run(
+                ["psql", "-XAtq", self.proxy.conninfo("read"), "-c", "show default_transaction_read_only"],
+                capture_output=True,
+                text=True,
+                env={**os.environ, "PGTZ": f"UTC{blank}-cdefault_transaction_read_only=on"},
+            )
             self.assertIn('invalid value for parameter "TimeZone"', done.stderr)
 
     def test_statement_name_cannot_hide_its_sql(self):
@@ -94,7 +98,9 @@ class AttackTest(ProxyCase):
 
     def lines_of(self, client):
         pid = struct.unpack("!I", client.key[:4])[0]
-        return [line for line in map(json.loads, self.proxy.statements.read_text().splitlines()) if line["backend"] == pid]
+        return [
+            line for line in map(json.loads, self.proxy.statements.read_text().splitlines()) if line["backend"] == pid
+        ]
 
     def test_sql_outside_the_statement_string_is_logged_or_marked_as_missing(self):
         """The SQL is sent as a parameter value, in a COPY, as a function argument, in a named statement that is never executed, and as a setting."""
@@ -104,34 +110,81 @@ class AttackTest(ProxyCase):
         for kept in ("no", "yes"):
             self.proxy.write("proxy", {"statement-values": kept})
             self.proxy.send(signal.SIGHUP)
-            eventually("the proxy has reloaded its configuration", lambda: self.proxy.log().count("configuration reloaded") >= 1 + (kept == "yes"))
+            eventually(
+                "the proxy has reloaded its configuration",
+                lambda: self.proxy.log().count("configuration reloaded") >= 1 + (kept == "yes"),
+            )
             grant = self.grant()
             client = self.raw(options="-c a.b=" + update.decode().replace(" ", "\\ "))
-            client.ask((b"P", b"\0select set_config('a.b', $1, false)\0\0\0"), (b"B", b"\0\0" + value), (b"E", b"\0" * 5), (b"S", b""))
-            client.ask((b"Q", b"create temp table t (a text); copy t from stdin\0"), (b"d", update + b"\n"), (b"c", b""))
+            client.ask(
+                (b"P", b"\0select set_config('a.b', $1, false)\0\0\0"),
+                (b"B", b"\0\0" + value),
+                (b"E", b"\0" * 5),
+                (b"S", b""),
+            )
+            client.ask(
+                (b"Q", b"create temp table t (a text); copy t from stdin\0"), (b"d", update + b"\n"), (b"c", b"")
+            )
             client.ask((b"F", struct.pack("!I", 1257) + value))  # 1257 is the OID of textlen().
             client.ask((b"P", b"named\0" + update + b"\0\0\0"), (b"S", b""))
             self.revoke(grant)
             begun, bound, copied, called, prepared = self.lines_of(client)
             self.assertEqual((begun["statement"], prepared["statement"]), ("a.b=" + update.decode(), update.decode()))
-            self.assertEqual(copied["data"] if kept == "yes" else copied["missing"], update.decode() + "\n" if kept == "yes" else ["data"])
+            self.assertEqual(
+                copied["data"] if kept == "yes" else copied["missing"],
+                update.decode() + "\n" if kept == "yes" else ["data"],
+            )
             for line in (bound, called):
-                self.assertEqual(line["values"] if kept == "yes" else line["missing"], [update.decode()] if kept == "yes" else ["values"])
+                self.assertEqual(
+                    line["values"] if kept == "yes" else line["missing"],
+                    [update.decode()] if kept == "yes" else ["values"],
+                )
             evidence = self.cluster.lapse("auditor", "evidence", grant, code=None).stdout
             self.assertEqual(" incomplete: 2 without values, 1 without data" in evidence, kept == "no", evidence)
             self.assertIn("The evidence is complete" if kept == "yes" else "The evidence is not complete", evidence)
 
     def test_user_of_another_users_token_is_identified(self):
-        requested = self.cluster.grants("dev2", "Request", subject=principal("dev1"), resource=RESOURCE, actions=["read"], justification="x", duration_ms=600_000)
+        requested = self.cluster.grants(
+            "dev2",
+            "Request",
+            subject=principal("dev1"),
+            resource=RESOURCE,
+            actions=["read"],
+            justification="x",
+            duration_ms=600_000,
+        )
         grant = self.cluster.grants("oncall", "Approve", grant_id=requested.grant.id, comment="go").grant.id
-        stolen = {**os.environ, "PGPASSWORD": self.cluster.lapse("dev2", "token", grant).stdout.strip(), "PGSSLCERT": "/none"}
+        stolen = {
+            **os.environ,
+            "PGPASSWORD": self.cluster.lapse("dev2", "token", grant).stdout.strip(),
+            "PGSSLCERT": "/none",
+        }
         conninfo = f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=require"
-        eventually("dev2 can connect", lambda: subprocess.run(["psql", "-XAtqc", "select 'by dev2'", conninfo], capture_output=True, text=True,
-                                                        env=stolen).returncode == 0)
-        working = [subprocess.Popen(["psql", "-XAtqc", "select pg_sleep(600)", conninfo], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                                    stderr=subprocess.PIPE, text=True, env=stolen) for _ in range(20)]  # 20 is the limit person-connections-max.
-        eventually("dev2 has reached the connection limit", lambda: self.server.sql(
-            "select count(*) from pg_stat_activity where usename = 'orders_read' and query = 'select pg_sleep(600)'") == "20")
+        eventually(
+            "dev2 can connect",
+            lambda: subprocess.run(
+                ["psql", "-XAtqc", "select 'by dev2'", conninfo], capture_output=True, text=True, env=stolen
+            ).returncode
+            == 0,
+        )
+        working = [
+            subprocess.Popen(
+                ["psql", "-XAtqc", "select pg_sleep(600)", conninfo],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.PIPE,
+                text=True,
+                env=stolen,
+            )
+            for _ in range(20)
+        ]  # 20 is the limit person-connections-max.
+        eventually(
+            "dev2 has reached the connection limit",
+            lambda: self.server.sql(
+                "select count(*) from pg_stat_activity where usename = 'orders_read' and query = 'select pg_sleep(600)'"
+            )
+            == "20",
+        )
         self.assertEqual(self.proxy.psql("read", "select 'by dev1'").stdout, "by dev1\n")
         self.cluster.lapse("operator", "lock", "subject", principal("dev2"), "--reason", "stolen laptop")
         self.assertEqual(self.backends(), [])
@@ -139,7 +192,11 @@ class AttackTest(ProxyCase):
             self.assertIn("LOCKED", client.communicate()[1])
         self.cluster.lapse("operator", "unlock", f"subject:{principal('dev2')}")
         self.revoke(grant)
-        line = next(line for line in map(json.loads, self.proxy.statements.read_text().splitlines()) if "by dev2" in line["statement"])
+        line = next(
+            line
+            for line in map(json.loads, self.proxy.statements.read_text().splitlines())
+            if "by dev2" in line["statement"]
+        )
         self.assertEqual((line["subject"], line["requester"]), (principal("dev1"), principal("dev2")))
         evidence = self.cluster.lapse("auditor", "evidence", grant, code=None).stdout
         self.assertIn(f"{principal('dev2')} obtained the bearer token", evidence)
@@ -161,7 +218,14 @@ class AttackTest(ProxyCase):
     def test_long_pipeline_is_tracked(self):
         self.grant()
         client = self.raw()
-        one = [(b"P", f"\0select {n}\0\0\0".encode()) if n % 3 == 0 else (b"B", b"\0" * 8) if n % 3 == 1 else (b"E", b"\0" * 5) for n in range(9_000)]
+        one = [
+            (b"P", f"\0select {n}\0\0\0".encode())
+            if n % 3 == 0
+            else (b"B", b"\0" * 8)
+            if n % 3 == 1
+            else (b"E", b"\0" * 5)
+            for n in range(9_000)
+        ]
         client.send(*one, (b"S", b""))
         done = 0
         while (kind := client.read()[0]) != b"Z":
@@ -198,12 +262,19 @@ class AttackTest(ProxyCase):
         session = self.session()
         for sql in ("vacuum full pg_authid", "reindex table pg_auth_members", "vacuum full pg_database"):
             self.server.sql(sql)
-        with self.server.session("postgres") as builder:  # The index build waits for every transaction that holds a snapshot.
+        with self.server.session(
+            "postgres"
+        ) as builder:  # The index build waits for every transaction that holds a snapshot.
             builder.ask(f"set lock_timeout = '{WAIT_TIMEOUT_S} s'; create table indexed (n int)")
             self.assertEqual(builder.ask("create index concurrently on indexed (n); drop table indexed"), "")
         self.assertEqual(session.ask("select 1"), "1")
-        eventually("the watchdog holds its locks without blocking VACUUM", lambda: self.server.sql(
-            "select bool_and(backend_xmin is null) from pg_stat_activity where application_name like 'lapse proxy: watchdog %' and state = 'idle in transaction'") == "t")
+        eventually(
+            "the watchdog holds its locks without blocking VACUUM",
+            lambda: self.server.sql(
+                "select bool_and(backend_xmin is null) from pg_stat_activity where application_name like 'lapse proxy: watchdog %' and state = 'idle in transaction'"
+            )
+            == "t",
+        )
 
     def test_G5_a_new_role_requires_a_restart_and_its_sessions_are_terminated(self):
         """Another proxy's scan would miss a session under a role that this proxy has not registered."""
@@ -211,7 +282,10 @@ class AttackTest(ProxyCase):
         self.addCleanup(self.server.sql, 'drop role "orders-Report"')
         self.proxy.write("proxy", {"role.report": "orders-Report"})
         self.proxy.send(signal.SIGHUP)
-        eventually("the proxy logs that the new role requires a restart", lambda: "database orders.role" in self.proxy.log().partition("take effect only after a restart")[2])
+        eventually(
+            "the proxy logs that the new role requires a restart",
+            lambda: "database orders.role" in self.proxy.log().partition("take effect only after a restart")[2],
+        )
         grant = self.grant("report")
         self.assertNotIn("orders-Report", self.proxy.psql("report", "select current_user").stdout)
         self.assertEqual(self.proxy.stop(signal.SIGINT), 0)
@@ -223,8 +297,14 @@ class AttackTest(ProxyCase):
 
     def log_in_at_once(self, *users):
         """Logs in concurrently, and returns whether each login succeeded."""
-        clients = [subprocess.Popen(["psql", "-XAtqc", "select 1", self.proxy.conninfo(user)], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
-                   for user in users]
+        clients = [
+            subprocess.Popen(
+                ["psql", "-XAtqc", "select 1", self.proxy.conninfo(user)],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+            )
+            for user in users
+        ]
         eventually("all clients have exited", lambda: all(client.poll() is not None for client in clients))
         return [client.wait() == 0 for client in clients]
 
@@ -241,7 +321,10 @@ class AttackTest(ProxyCase):
         self.grant("read", "write")
         self.session()
         waits = "set default_transaction_isolation = serializable; {0} set default_transaction_read_only = on; {0} set default_transaction_deferrable = on"
-        for begin in ("begin; alter role current_user set work_mem = '2MB'", "begin isolation level serializable; select from orders"):
+        for begin in (
+            "begin; alter role current_user set work_mem = '2MB'",
+            "begin isolation level serializable; select from orders",
+        ):
             with self.subTest(begin):
                 holder, other = self.session(), self.session()
                 other.ask("alter role current_user " + waits.format("alter role current_user"))
@@ -252,8 +335,13 @@ class AttackTest(ProxyCase):
         grant = self.grant()
         client = self.raw()
         client.send((b"Q", b"select repeat('x', 1000) from generate_series(1, 1000000)\0"))
-        eventually("the server is blocked", lambda: self.server.sql(
-            "select count(*) from pg_stat_activity where usename = 'orders_read' and wait_event = 'ClientWrite'") == "1")
+        eventually(
+            "the server is blocked",
+            lambda: self.server.sql(
+                "select count(*) from pg_stat_activity where usename = 'orders_read' and wait_event = 'ClientWrite'"
+            )
+            == "1",
+        )
         self.revoke(grant)
         self.assertEqual(self.backends(), [])
         self.assertEqual(self.proxy.stop(signal.SIGINT), 0)
@@ -264,7 +352,10 @@ class AttackTest(ProxyCase):
         self.session()
         full = Proxy(self, "full", statements="/dev/full").start()
         self.addCleanup(full.stop, signal.SIGINT)
-        eventually("the first statement closes the connection", lambda: "the proxy cannot write the statement log" in full.psql("read", "select 1").stderr)
+        eventually(
+            "the first statement closes the connection",
+            lambda: "the proxy cannot write the statement log" in full.psql("read", "select 1").stderr,
+        )
         self.assertIn("the proxy rejects new sessions", full.psql("read", "select 1").stderr)
 
     def test_proxy_exits_and_terminates_its_sessions_when_its_watchdog_dies(self):

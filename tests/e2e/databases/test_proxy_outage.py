@@ -26,7 +26,9 @@ class OutageTest(ProxyCase):
 
     def start_proxy(self, name, more="", exit_codes=(0,)):
         self.proxy = Proxy(self, name, lease_ms=LEASE_MS, point=f"terminate-when-stale = no\n{more}").start()
-        self.addCleanup(lambda proxy: self.assertIn(proxy.stop(signal.SIGINT), exit_codes, proxy.log()[-6000:]), self.proxy)
+        self.addCleanup(
+            lambda proxy: self.assertIn(proxy.stop(signal.SIGINT), exit_codes, proxy.log()[-6000:]), self.proxy
+        )
         eventually("the proxy has a lease", lambda: "NO_GRANT" in self.proxy.psql("read", "select 1").stderr)
 
     def try_session(self, user):
@@ -38,7 +40,10 @@ class OutageTest(ProxyCase):
         return eventually("the proxy admits the session", lambda: self.try_session(user))
 
     def wait_rejected(self):
-        eventually("the proxy rejects a new connection", lambda: f"no access to {RESOURCE}" in self.proxy.psql("write", "select 1").stderr)
+        eventually(
+            "the proxy rejects a new connection",
+            lambda: f"no access to {RESOURCE}" in self.proxy.psql("write", "select 1").stderr,
+        )
 
     @contextlib.contextmanager
     def without_quorum(self):
@@ -61,10 +66,12 @@ class OutageTest(ProxyCase):
     @contextlib.contextmanager
     def partitioned(self):
         """All nodes reject the proxy's connections, and keep serving the other clients."""
+
         def deny(identity):
             self.deny_list.write_text(identity)
             for node in self.cluster.nodes:
                 node.process.send_signal(signal.SIGHUP)
+
         deny(spiffe_id("proxy1"))
         try:
             self.wait_rejected()
@@ -81,12 +88,18 @@ class OutageTest(ProxyCase):
         session = self.session("write")
         session.ask("begin; update orders set state = 'before' where id = 1")
         with self.frozen():
-            time.sleep(LEASE_MS / 1000 + 1)  # The proxy's watchdog must not terminate the session when the lease expires.
+            time.sleep(
+                LEASE_MS / 1000 + 1
+            )  # The proxy's watchdog must not terminate the session when the lease expires.
         self.session("write")
         with self.without_quorum():
-            eventually("the proxy rejects a new connection", lambda: "(STALE)" in self.proxy.psql("write", "select 1").stderr)
+            eventually(
+                "the proxy rejects a new connection", lambda: "(STALE)" in self.proxy.psql("write", "select 1").stderr
+            )
             session.ask("select pg_sleep(1); update orders set state = 'during' where id = 2; commit")
-            self.assertEqual(self.server.sql("select string_agg(state, ' ' order by id) from orders where id < 3"), "before during")
+            self.assertEqual(
+                self.server.sql("select string_agg(state, ' ' order by id) from orders where id < 3"), "before during"
+            )
         self.session("write")
         self.assertEqual(session.ask("select 1"), "1")
 
@@ -95,8 +108,10 @@ class OutageTest(ProxyCase):
         revoked, kept = self.grant("read"), self.grant("write")
         reader, writer = self.session("read"), self.session("write")
         with self.partitioned():
-            self.assertIn("NOT ENDED", self.cluster.said("oncall", "revoke", revoked, "--reason", "laptop stolen", code=7))
-            exposure, = self.cluster.exposures("partitioned")
+            self.assertIn(
+                "NOT ENDED", self.cluster.said("oncall", "revoke", revoked, "--reason", "laptop stolen", code=7)
+            )
+            (exposure,) = self.cluster.exposures("partitioned")
             self.assertIn(revoked, str(exposure))
             self.assertEqual(reader.ask("select count(*) from orders"), "100")
             self.assertEqual(self.listed_grants(), [])
@@ -113,6 +128,7 @@ class OutageTest(ProxyCase):
         def open_short_session():
             self.grant(duration_ms=5000)
             return self.try_session("read")
+
         for outage in self.without_quorum, self.frozen:
             with self.subTest(outage.__name__):
                 eventually("the proxy has a lease", lambda: "NO_GRANT" in self.proxy.psql("read", "select 1").stderr)
@@ -124,7 +140,9 @@ class OutageTest(ProxyCase):
     def test_G6_the_maximum_terminates_a_session_without_a_lease(self):
         self.start_proxy("maximum", "max-stale-ms = 1000")
         self.grant()
-        point, = [each for each in self.cluster.call("operator", "Enforcement", "ListPoints").points if each.id == "maximum"]
+        (point,) = [
+            each for each in self.cluster.call("operator", "Enforcement", "ListPoints").points if each.id == "maximum"
+        ]
         self.assertEqual(point.max_stale_ms, 1000)
         for outage in self.without_quorum, self.frozen:
             with self.subTest(outage.__name__):

@@ -27,7 +27,9 @@ SLOW = "update orders set state = 'gone' || pg_sleep(1)"
 class ProofTest(ProxyCase):
     """The proxy's server address is a symbolic link, so that a test can redirect it."""
 
-    make_server = functools.partial(Postgres, {"max_prepared_transactions": 5}, TRUST + "host replication all 127.0.0.1/32 trust\n")
+    make_server = functools.partial(
+        Postgres, {"max_prepared_transactions": 5}, TRUST + "host replication all 127.0.0.1/32 trust\n"
+    )
 
     @classmethod
     def setUpClass(cls):
@@ -58,18 +60,34 @@ class ProofTest(ProxyCase):
         directory = private_directory(f"lapse-{name}-", unprivileged())
         self.addCleanup(shutil.rmtree, directory)
         (directory / "conf").write_text(conf.format(dir=directory))
-        (directory / "users").write_text("".join(f'"{user}" ""\n' for user in ("lapse_proxy", "orders_read", "orders_write")))
-        process = subprocess.Popen([*command, directory / "conf"], cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-                                   **unprivileged())
+        (directory / "users").write_text(
+            "".join(f'"{user}" ""\n' for user in ("lapse_proxy", "orders_read", "orders_write"))
+        )
+        process = subprocess.Popen(
+            [*command, directory / "conf"],
+            cwd=directory,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            **unprivileged(),
+        )
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         self.relays[directory / ".s.PGSQL.5432"] = process
-        eventually(f"{name} accepts connections", lambda: subprocess.run(["psql", "-XAtqc", "select 1", f"host={directory} port=5432 user=lapse_proxy dbname=postgres"],
-                                                             capture_output=True).returncode == 0)
+        eventually(
+            f"{name} accepts connections",
+            lambda: subprocess.run(
+                ["psql", "-XAtqc", "select 1", f"host={directory} port=5432 user=lapse_proxy dbname=postgres"],
+                capture_output=True,
+            ).returncode
+            == 0,
+        )
         return directory / ".s.PGSQL.5432"
 
     def pooler(self, mode):
-        return self.program("pooler", f"""[databases]
+        return self.program(
+            "pooler",
+            f"""[databases]
 * = host={self.server.dir} port={self.server.port}
 [pgbouncer]
 listen_addr =
@@ -79,11 +97,16 @@ auth_type = trust
 auth_file = {{dir}}/users
 pool_mode = {mode}
 ignore_startup_parameters = extra_float_digits,options
-""", "pgbouncer", "-q")
+""",
+            "pgbouncer",
+            "-q",
+        )
 
     def balancer(self, *sockets):
         servers = "".join(f"server s{n} unix@{socket}\n" for n, socket in enumerate(sockets))
-        return self.program("balancer", f"""defaults
+        return self.program(
+            "balancer",
+            f"""defaults
 mode tcp
 timeout connect 5s
 timeout client 1h
@@ -91,10 +114,16 @@ timeout server 1h
 listen databases
 bind unix@{{dir}}/.s.PGSQL.5432
 balance roundrobin
-{servers}""", "haproxy", "-db", "-f")
+{servers}""",
+            "haproxy",
+            "-db",
+            "-f",
+        )
 
     def has_running_statement(self, server):
-        return server.sql("select count(*) from pg_stat_activity where usename like 'orders%' and state = 'active'") != "0"
+        return (
+            server.sql("select count(*) from pg_stat_activity where usename like 'orders%' and state = 'active'") != "0"
+        )
 
     # --- intermediaries
 
@@ -107,11 +136,19 @@ balance roundrobin
             with self.subTest(mode):
                 self.redirect_to(self.pooler(mode))
                 proxy = proxy or self.start_linked_proxy("pooled")
-                eventually("the proxy detects the pooler", lambda: "there is a connection pooler in between" in proxy.psql("read", "select 1").stderr)
+                eventually(
+                    "the proxy detects the pooler",
+                    lambda: "there is a connection pooler in between" in proxy.psql("read", "select 1").stderr,
+                )
                 code, reported = self.check(proxy)
                 self.assertEqual(code, 1)
                 self.assertIn("there is a connection pooler in between", reported)
-        target = {"kind": "postgresql", "resource": RESOURCE, "action": "read", "server": f"host=127.0.0.1 port={proxy.port} user=read dbname=orders sslmode=verify-ca"}
+        target = {
+            "kind": "postgresql",
+            "resource": RESOURCE,
+            "action": "read",
+            "server": f"host=127.0.0.1 port={proxy.port} user=read dbname=orders sslmode=verify-ca",
+        }
         code, reported = Prober(self.cluster, {"orders": target}).once()
         self.assertEqual((code, "there is a connection pooler in between" in reported), (NOT_KNOWN, True), reported)
 
@@ -136,12 +173,25 @@ balance roundrobin
         code, reported = self.check(proxy)
         self.assertEqual(code, 1)
         self.assertIn("is a load balancer in front of several servers", reported)
-        clients = [subprocess.Popen(["psql", "-XAtqc", "select pg_sleep(600)", proxy.conninfo("read")], stdin=subprocess.DEVNULL,
-                                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(8)]
-        eventually("a statement is running, or all clients are rejected", lambda: self.has_running_statement(self.server) or self.has_running_statement(self.standby) or
-                   all(client.poll() is not None for client in clients))
+        clients = [
+            subprocess.Popen(
+                ["psql", "-XAtqc", "select pg_sleep(600)", proxy.conninfo("read")],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+            )
+            for _ in range(8)
+        ]
+        eventually(
+            "a statement is running, or all clients are rejected",
+            lambda: self.has_running_statement(self.server)
+            or self.has_running_statement(self.standby)
+            or all(client.poll() is not None for client in clients),
+        )
         enforced, reported = self.revoked(grant)
-        self.assertFalse(enforced and (self.has_running_statement(self.server) or self.has_running_statement(self.standby)), reported)
+        self.assertFalse(
+            enforced and (self.has_running_statement(self.server) or self.has_running_statement(self.standby)), reported
+        )
         for client in clients:
             self.assertNotEqual(client.wait(), 0)
 
@@ -159,12 +209,18 @@ balance roundrobin
         self.assertFalse(self.has_running_statement(self.server))
 
     def test_standby_is_reported_until_it_is_dealt_with(self):
-        self.assertIn("the proxy cannot terminate sessions on these standbys, which have the same roles: walreceiver", self.check(self.proxy)[1])
+        self.assertIn(
+            "the proxy cannot terminate sessions on these standbys, which have the same roles: walreceiver",
+            self.check(self.proxy)[1],
+        )
         eventually("the running proxy logs the standby", lambda: 'unmanaged_standbys="walreceiver' in self.proxy.log())
         grant = self.grant()
         self.session()
         self.revoked(grant)
-        eventually("the evidence also lists the standby", lambda: "standbys-not-looked-at=(walreceiver" in self.cluster.lapse("auditor", "evidence", grant).stdout)
+        eventually(
+            "the evidence also lists the standby",
+            lambda: "standbys-not-looked-at=(walreceiver" in self.cluster.lapse("auditor", "evidence", grant).stdout,
+        )
         seen = Proxy(self, "seen", standbys="10.0.0.7, 127.0.0.1, walreceiver")
         self.assertNotIn("standby", self.check(seen)[1])
 
@@ -173,10 +229,15 @@ balance roundrobin
         self.addCleanup(self.server.sql, "drop database sales")
         other = Proxy(self, "other", resource="db/prod/sales", database="sales").start()
         self.addCleanup(other.stop, signal.SIGINT)
-        eventually("the other proxy has connected to the server", lambda: "ready to terminate sessions on the database server" in other.log())
+        eventually(
+            "the other proxy has connected to the server",
+            lambda: "ready to terminate sessions on the database server" in other.log(),
+        )
         grant = self.grant("write")
         self.work(self.proxy)
-        watchdog = int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text())
+        watchdog = int(
+            pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text()
+        )
         os.kill(watchdog, signal.SIGSTOP)
         self.proxy.stop(signal.SIGKILL)
         os.kill(watchdog, signal.SIGKILL)
@@ -190,7 +251,10 @@ balance roundrobin
         self.redirect_to(self.server.socket)
         frozen, grant = self.start_linked_proxy("frozen"), self.grant("write")
         self.work(frozen)
-        pids = [frozen.process.pid, int(pathlib.Path(f"/proc/{frozen.process.pid}/task/{frozen.process.pid}/children").read_text())]
+        pids = [
+            frozen.process.pid,
+            int(pathlib.Path(f"/proc/{frozen.process.pid}/task/{frozen.process.pid}/children").read_text()),
+        ]
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
         try:
@@ -209,10 +273,15 @@ balance roundrobin
     # --- prepared transactions, which outlive their session and keep their locks
 
     def prepare(self, session, name, row=1):
-        self.assertEqual(session.ask(f"begin; update orders set state = 'prepared' where id = {row}; prepare transaction '{name}'"), "")
+        self.assertEqual(
+            session.ask(f"begin; update orders set state = 'prepared' where id = {row}; prepare transaction '{name}'"),
+            "",
+        )
 
     def prepared_leftovers(self):
-        return self.server.sql("select count(*) from pg_prepared_xacts"), self.server.sql("select count(*) from orders where state <> 'new'")
+        return self.server.sql("select count(*) from pg_prepared_xacts"), self.server.sql(
+            "select count(*) from orders where state <> 'new'"
+        )
 
     def test_prepared_transaction_is_rolled_back_with_its_session(self):
         grant = self.grant("write")
@@ -229,11 +298,17 @@ balance roundrobin
     def test_prepared_transaction_is_rolled_back_despite_hostile_role_settings(self):
         """If the role's settings applied to the proxy's rollback, it would fail to log in, wait for the prepared transaction itself, or wait for a
         standby that no longer exists."""
+
         def set_standby(name):
             self.server.sql(f"alter system set synchronous_standby_names = '{name}'")
             self.server.reload()
+
         self.addCleanup(set_standby, "")
-        waits = ["default_transaction_deferrable = on", "default_transaction_read_only = on", "default_transaction_isolation = serializable"]
+        waits = [
+            "default_transaction_deferrable = on",
+            "default_transaction_read_only = on",
+            "default_transaction_isolation = serializable",
+        ]
         for row, settings in enumerate((["local_preload_libraries = 'none'"], ["synchronous_commit = on"], waits), 1):
             with self.subTest(settings):
                 grant = self.grant("write")
@@ -267,7 +342,10 @@ balance roundrobin
         self.prepare(session, "one", 1)
         self.prepare(other, "two", 2)
         session.process.stdin.close()
-        eventually("the proxy logs the prepared transaction", lambda: "'one' of orders_write in the database postgres" in self.proxy.log())
+        eventually(
+            "the proxy logs the prepared transaction",
+            lambda: "'one' of orders_write in the database postgres" in self.proxy.log(),
+        )
         self.assertEqual(other.ask("commit prepared 'two'"), "")
         enforced, reported = self.revoked(grant)
         self.assertTrue(enforced, reported)
@@ -276,13 +354,23 @@ balance roundrobin
 
     def test_failed_rollback_of_a_prepared_transaction_is_retried(self):
         """The revocation does not wait for the other user's session, which started later."""
-        requested = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource=RESOURCE, actions=["write"], justification="x", duration_ms=600_000)
+        requested = self.cluster.grants(
+            "dev2",
+            "Request",
+            subject=principal("dev2"),
+            resource=RESOURCE,
+            actions=["write"],
+            justification="x",
+            duration_ms=600_000,
+        )
         others = self.cluster.grants("oncall", "Approve", grant_id=requested.grant.id, comment="go").grant.id
         grant = self.grant("write")
         self.prepare(self.session("write"), "one", 1)
         eventually("the proxy admits dev2", lambda: self.proxy.psql("write", "select 1", person="dev2").returncode == 0)
         prepares = "begin; update orders set state = 'prepared' where id = 2; prepare transaction 'two'"
-        other = subprocess.Popen(["psql", "-XAtq", self.proxy.conninfo("write", person="dev2")], stdin=subprocess.PIPE, text=True)
+        other = subprocess.Popen(
+            ["psql", "-XAtq", self.proxy.conninfo("write", person="dev2")], stdin=subprocess.PIPE, text=True
+        )
         self.addCleanup(other.wait)
         other.stdin.write(f"{prepares};\n")
         other.stdin.flush()
@@ -338,8 +426,14 @@ balance roundrobin
         successor, proxy, grant = self.successor(), self.start_linked_proxy("lost"), self.grant("write")
         old = self.work(proxy)
         self.redirect_to(successor.socket)
-        self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'")
-        eventually("the user is disconnected", lambda: "a session may still be open on the database server" in proxy.log() or not self.has_running_statement(self.server))
+        self.server.sql(
+            "select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'"
+        )
+        eventually(
+            "the user is disconnected",
+            lambda: "a session may still be open on the database server" in proxy.log()
+            or not self.has_running_statement(self.server),
+        )
         self.assertTrue(self.has_running_statement(self.server), proxy.log())
         enforced, reported = self.revoked(grant)
         self.assertFalse(enforced)
@@ -348,7 +442,9 @@ balance roundrobin
         scans = proxy.log().count("left by earlier processes")
         proxy.stop(signal.SIGINT)
         proxy.start()
-        eventually("the successor has scanned the new server", lambda: proxy.log().count("left by earlier processes") > scans)
+        eventually(
+            "the successor has scanned the new server", lambda: proxy.log().count("left by earlier processes") > scans
+        )
         self.assertTrue(self.has_running_statement(self.server))
         self.assertFalse(self.is_enforced(grant))
         self.server.sql(f"select pg_terminate_backend({old.pid}, 60000)")
@@ -359,7 +455,9 @@ balance roundrobin
             os.chmod(copy, mode)
             if unprivileged():
                 os.chown(copy, unprivileged()["user"], unprivileged()["group"])
-        server.configure({"ssl": "on", "ssl_cert_file": "postgres.pem", "ssl_key_file": "postgres.key", "ssl_ca_file": "ca.pem"})
+        server.configure(
+            {"ssl": "on", "ssl_cert_file": "postgres.pem", "ssl_key_file": "postgres.key", "ssl_ca_file": "ca.pem"}
+        )
         server.reload()
 
     def set_read_only(self, value):
@@ -371,7 +469,12 @@ balance roundrobin
         self.cluster.pki.issue("postgres", "workload/postgres", ["localhost"])
         for server in (self.server, standby):
             self.serve_tls(server)
-        proxy = Proxy(self, "named", server=f"localhost:{self.server.port},localhost:{standby.port}", ca_file=self.cluster.pki.dir / "ca.pem").start()
+        proxy = Proxy(
+            self,
+            "named",
+            server=f"localhost:{self.server.port},localhost:{standby.port}",
+            ca_file=self.cluster.pki.dir / "ca.pem",
+        ).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         self.assertNotIn("standby", self.check(proxy)[1])
         grant = self.grant("write")
@@ -380,8 +483,13 @@ balance roundrobin
         standby.promote()
         self.set_read_only("on")
         self.addCleanup(self.set_read_only, "off")
-        self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'")
-        eventually("new sessions use the other server", lambda: proxy.psql("write", "show port").stdout.strip() == str(standby.port))
+        self.server.sql(
+            "select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'"
+        )
+        eventually(
+            "new sessions use the other server",
+            lambda: proxy.psql("write", "show port").stdout.strip() == str(standby.port),
+        )
         self.assertEqual(old.ask("show port"), str(self.server.port))
         enforced, reported = self.revoked(grant)
         self.assertTrue(enforced, reported)

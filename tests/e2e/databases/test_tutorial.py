@@ -22,8 +22,11 @@ from reader import Reader  # noqa: E402
 
 TUTORIAL, SECTION, PAGE = "docs/guides/tutorial-postgresql.md", "## Protect the database", "docs/guides/databases.md"
 # Substitutions for the tutorial's commands. The test has no packages and no systemd, and uses the cluster of scripts/dev-cluster.
-HERE = {"apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy", "example.org": "dev.lapse",
-        "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf"}
+HERE = {
+    "apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy",
+    "example.org": "dev.lapse",
+    "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf",
+}
 SETTINGS = pathlib.Path("/etc/postgresql/15/main")  # The tutorial uses this path.
 PRIVATE = """
 set -e
@@ -65,14 +68,28 @@ class TutorialTest(unittest.TestCase):
         reader.commands = [*documents.commands(first), *reader.commands]
         (reader.work / "pki").symlink_to(reader.dir / "cluster" / "pki")
         for name in "lapse", "lapse-proxy":
-            shutil.copy(BUILD / "client" / name, "/usr/local/bin")  # Copy the programs to a directory where the user lapse-proxy can execute them.
+            shutil.copy(
+                BUILD / "client" / name, "/usr/local/bin"
+            )  # Copy the programs to a directory where the user lapse-proxy can execute them.
         for name in ("operator", "dev1"):
-            reader.shell(name, f"lapse profile add {name} --endpoints localhost:7400 --ca pki/ca.pem --cert pki/{name}.pem --key pki/{name}.key")
+            reader.shell(
+                name,
+                f"lapse profile add {name} --endpoints localhost:7400 --ca pki/ca.pem --cert pki/{name}.pem --key pki/{name}.key",
+            )
         reader.shell("operator", "lapse cluster roles set user:operator operator approver")
 
     def sessions(self):
         """Returns the server's backend processes that belong to users."""
-        return run("runuser", "-u", "postgres", "--", "psql", "-Atc", "SELECT pid FROM pg_stat_activity WHERE usename LIKE 'orders%'", cwd="/").stdout.split()
+        return run(
+            "runuser",
+            "-u",
+            "postgres",
+            "--",
+            "psql",
+            "-Atc",
+            "SELECT pid FROM pg_stat_activity WHERE usename LIKE 'orders%'",
+            cwd="/",
+        ).stdout.split()
 
     def typing(self, start, user):
         """Starts an interactive command. Provides its output and a function that types a line."""
@@ -91,8 +108,21 @@ class TutorialTest(unittest.TestCase):
 
     def install(self):
         reader = self.reader
-        for command in ("useradd", "runuser -u postgres -- psql <<", "cat >>", "cat -", "cp", "runuser -u postgres -- psql -c", "lapse pki issue",
-                        "lapse cluster roles set", "install -D", "install -m", "install -m", "install -d", "lapse proxy --example"):
+        for command in (
+            "useradd",
+            "runuser -u postgres -- psql <<",
+            "cat >>",
+            "cat -",
+            "cp",
+            "runuser -u postgres -- psql -c",
+            "lapse pki issue",
+            "lapse cluster roles set",
+            "install -D",
+            "install -m",
+            "install -m",
+            "install -d",
+            "lapse proxy --example",
+        ):
             reader.does(command)
         for way in ("user=orders_read", "user=orders_read host=localhost", "user=postgres host=localhost"):
             past = run("runuser", "-u", "postgres", "--", "psql", f"dbname=orders {way}", check=False, cwd="/").stderr
@@ -105,7 +135,9 @@ class TutorialTest(unittest.TestCase):
         reader = self.reader
         reader.values["GRANT"] = reader.shell("dev1", reader.take("GRANT=") + "; echo $GRANT").split()[-1]
         reader.does("lapse approve")
-        connect, question = re.search(r"\$ (.*)\n.*?=> (.*)", shown := documents.block(TUTORIAL, "=> SELECT", heading=SECTION)).groups()
+        connect, question = re.search(
+            r"\$ (.*)\n.*?=> (.*)", shown := documents.block(TUTORIAL, "=> SELECT", heading=SECTION)
+        ).groups()
         reader.commands.insert(0, connect)
         said, type_line = self.typing("lapse connect", "dev1")
         type_line(question)
@@ -119,9 +151,13 @@ class TutorialTest(unittest.TestCase):
 
     def ask_and_connect(self):
         listing = self.reader.take("lapse connect")
-        eventually("the database is listed", lambda: re.search(r"db/prod/orders +read", self.reader.shell("dev1", listing)))
+        eventually(
+            "the database is listed", lambda: re.search(r"db/prod/orders +read", self.reader.shell("dev1", listing))
+        )
         said, type_line = self.typing("lapse connect", "dev1")
-        grant = eventually("the command prints the pending request", lambda: re.search(r"lapse approve (\w{26})", said()))[1]
+        grant = eventually(
+            "the command prints the pending request", lambda: re.search(r"lapse approve (\w{26})", said())
+        )[1]
         self.reader.shell("oncall", f"lapse approve {grant}")
         type_line("SELECT current_user;")
         eventually("psql works", lambda: "orders_read" in said())
@@ -136,7 +172,9 @@ class TutorialTest(unittest.TestCase):
         eventually("psql works", lambda: "orders_read" in said())
         reader.does("openssl", "dev1")
         self.assertTrue((reader.work / "dev1.pk8").exists())
-        bound = reader.values["GRANT"] = reader.grant("dev1", "db/prod/orders", "--bind-network 127.0.0.1/32 --bind-network ::1/128", action="read")
+        bound = reader.values["GRANT"] = reader.grant(
+            "dev1", "db/prod/orders", "--bind-network 127.0.0.1/32 --bind-network ::1/128", action="read"
+        )
         by_token, type_token = self.typing("PGPASSWORD=", "dev1")
         type_token("SELECT current_user;")
         eventually("psql works with a token", lambda: "orders_read" in by_token())
@@ -145,7 +183,13 @@ class TutorialTest(unittest.TestCase):
 
         listens = reader.begins("lapse connect", "dev1")
         password = eventually("the command prints a password", lambda: re.search(r"password +(\w+)", listens()))[1]
-        other = run("psql", "-Atc", "SELECT current_user", "host=localhost port=5433 dbname=db/prod/orders user=read", env={**os.environ, "PGPASSWORD": password})
+        other = run(
+            "psql",
+            "-Atc",
+            "SELECT current_user",
+            "host=localhost port=5433 dbname=db/prod/orders user=read",
+            env={**os.environ, "PGPASSWORD": password},
+        )
         self.assertEqual(other.stdout, "orders_read\n")
 
         reader.shell("oncall", f"lapse revoke {grant} --reason 'found it'")

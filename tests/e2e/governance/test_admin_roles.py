@@ -11,8 +11,14 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import DOMAIN, Cluster, eventually, grpc, message, principal, refused
 
 DENIED = grpc.StatusCode.PERMISSION_DENIED
-RULES = [{"name": "roles", "requesters": ["user:dev*"], "resources": [f"lapse/roles/{role}" for role in ("approver", "auditor", "operator")]},
-         {"name": "all", "requesters": ["user:dev*"], "resources": ["*"]}]
+RULES = [
+    {
+        "name": "roles",
+        "requesters": ["user:dev*"],
+        "resources": [f"lapse/roles/{role}" for role in ("approver", "auditor", "operator")],
+    },
+    {"name": "all", "requesters": ["user:dev*"], "resources": ["*"]},
+]
 
 
 class AdminRoles(unittest.TestCase):
@@ -28,12 +34,25 @@ class AdminRoles(unittest.TestCase):
         cls.cluster.__exit__(None, None, None)
 
     def acquire_role(self, role, duration_ms=600_000):
-        requested = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource=f"lapse/roles/{role}", actions=["use"],
-                                    justification="INC-7", duration_ms=duration_ms)
+        requested = self.cluster.grants(
+            "dev2",
+            "Request",
+            subject=principal("dev2"),
+            resource=f"lapse/roles/{role}",
+            actions=["use"],
+            justification="INC-7",
+            duration_ms=duration_ms,
+        )
         return self.cluster.grants("oncall", "Approve", grant_id=requested.grant.id).grant
 
     def terms(self):
-        return {term["member"]: term for term in map(json.loads, self.cluster.said("auditor", "cluster", "roles", "list", "--standing", "--output", "json").splitlines())}
+        return {
+            term["member"]: term
+            for term in map(
+                json.loads,
+                self.cluster.said("auditor", "cluster", "roles", "list", "--standing", "--output", "json").splitlines(),
+            )
+        }
 
     def test_revocation_ends_the_backup_audit_stream_and_watch_of_a_temporary_operator(self):
         cluster = self.cluster
@@ -44,7 +63,9 @@ class AdminRoles(unittest.TestCase):
         next(watch)
         grant = self.acquire_role("operator")
         eventually("the metric counts the grant", lambda: self.node.metric("lapse_admin_role_grants") == 1)
-        self.assertIn("temporary operator", cluster.said("dev2", "cluster", "roles", "set", principal("dev2"), "operator", code=2))
+        self.assertIn(
+            "temporary operator", cluster.said("dev2", "cluster", "roles", "set", principal("dev2"), "operator", code=2)
+        )
         for method, fields in ("AddNode", {"node_id": 9, "address": "127.0.0.1:9"}), ("RemoveNode", {"node_id": 9}):
             with refused(self, DENIED, "temporary operator"):
                 cluster.call("dev2", "Cluster", method, **fields)
@@ -62,7 +83,15 @@ class AdminRoles(unittest.TestCase):
         with refused(self, DENIED, "only operators and auditors"):
             for reported in tail:
                 self.assertLess(reported.record.revision, revoked.revision)
-        own = cluster.grants("dev2", "Request", subject=principal("dev2"), resource="db/own", actions=["read"], justification="mine", duration_ms=1000)
+        own = cluster.grants(
+            "dev2",
+            "Request",
+            subject=principal("dev2"),
+            resource="db/own",
+            actions=["read"],
+            justification="mine",
+            duration_ms=1000,
+        )
         for reported in watch:
             self.assertNotEqual(reported.event.grant.id, after.id)
             if reported.event.grant.id == own.grant.id:
@@ -86,7 +115,8 @@ class AdminRoles(unittest.TestCase):
             self.cluster = cluster
             cluster.call("operator", "Policies", "Apply", policy={"name": "roles", "rules": RULES})
             listed = lambda: cluster.stub("dev2", "Cluster").ListRoles(  # noqa: E731
-                message("Cluster", "ListRoles")(), metadata=[("lapse-stale", "1")], timeout=60)
+                message("Cluster", "ListRoles")(), metadata=[("lapse-stale", "1")], timeout=60
+            )
 
             def is_denied():
                 try:
@@ -94,6 +124,7 @@ class AdminRoles(unittest.TestCase):
                 except grpc.RpcError as error:
                     return error.code() == DENIED
                 return False
+
             grant = self.acquire_role("auditor", duration_ms=2500)
             cluster.nodes[1].kill()
             eventually("the role expires without a quorum", is_denied)
@@ -101,7 +132,19 @@ class AdminRoles(unittest.TestCase):
 
     def test_standing_role_expires_with_an_audit_record(self):
         cluster = self.cluster
-        cluster.said("operator", "cluster", "roles", "set", principal("outsider"), "auditor", "requester", "--owner", "OnCall", "--duration", "1s")
+        cluster.said(
+            "operator",
+            "cluster",
+            "roles",
+            "set",
+            principal("outsider"),
+            "auditor",
+            "requester",
+            "--owner",
+            "OnCall",
+            "--duration",
+            "1s",
+        )
         eventually("the role expires", lambda: "user:outsider" not in self.terms())
         with refused(self, DENIED, "only operators and auditors"):
             cluster.call("outsider", "Cluster", "ListRoles")
@@ -109,20 +152,33 @@ class AdminRoles(unittest.TestCase):
         def lapsed():
             records = cluster.said("auditor", "audit", "query", "--subject", "user:outsider", "--output", "json")
             return "EXPIRED" in records and records
+
         self.assertIn('"owner":"user:oncall"', eventually("the expiry is recorded", lapsed).replace(" ", ""))
 
     def test_standing_roles_are_in_campaigns_metrics_and_the_report_also_after_a_restart(self):
         cluster = self.cluster
         self.assertEqual({"user:operator", "user:oncall", "user:auditor"} - set(self.terms()), set())
-        started = cluster.lapse("operator", "campaign", "start", "q1", "--due", "+14d", "--resource", "lapse/roles/approver")
+        started = cluster.lapse(
+            "operator", "campaign", "start", "q1", "--due", "+14d", "--resource", "lapse/roles/approver"
+        )
         self.assertIn("cluster roles list --standing", started.stderr)
-        self.assertRegex(cluster.said("auditor", "cluster", "roles", "list", "--standing"), r"user:oncall .* campaign q1 requires its certification")
+        self.assertRegex(
+            cluster.said("auditor", "cluster", "roles", "list", "--standing"),
+            r"user:oncall .* campaign q1 requires its certification",
+        )
         eventually("the metric counts the expiring role", lambda: self.node.metric("lapse_admin_roles_expiring") == 1)
-        cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--duration", "90d", "--owner", "user:dev1")
+        cluster.said(
+            "operator", "cluster", "roles", "certify", "user:oncall", "--duration", "90d", "--owner", "user:dev1"
+        )
         self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "list", "--standing"))
         eventually("the metric is cleared", lambda: self.node.metric("lapse_admin_roles_expiring") == 0)
-        self.assertRegex(cluster.lapse("auditor", "report", code=None).stdout, r"user:oncall +approver +approver +user:dev1 +\d{4}")
-        self.assertRegex(cluster.lapse("auditor", "report", "--format", "html", code=None).stdout, r"user:oncall</td>(<td[^>]*>approver</td>){2}<td[^>]*>user:dev1")
+        self.assertRegex(
+            cluster.lapse("auditor", "report", code=None).stdout, r"user:oncall +approver +approver +user:dev1 +\d{4}"
+        )
+        self.assertRegex(
+            cluster.lapse("auditor", "report", "--format", "html", code=None).stdout,
+            r"user:oncall</td>(<td[^>]*>approver</td>){2}<td[^>]*>user:dev1",
+        )
         terms = self.terms()
         self.node.kill()
         self.node.start()
@@ -133,9 +189,12 @@ class AdminRoles(unittest.TestCase):
     def test_invalid_usage_is_explained(self):
         def said(*args, code):
             return self.cluster.said("operator", "cluster", "roles", *args, code=code)
+
         self.assertIn("your own roles", said("certify", "user:operator", code=2))
         self.assertIn("last operator", said("set", "user:operator", "operator", "--duration", "1d", code=5))
-        self.assertIn("--expires or --duration", said("certify", "user:oncall", "--duration", "1d", "--expires", "+1d", code=64))
+        self.assertIn(
+            "--expires or --duration", said("certify", "user:oncall", "--duration", "1d", "--expires", "+1d", code=64)
+        )
         self.assertIn("--remove", said("set", "user:oncall", "--remove", "--duration", "1d", code=64))
         self.assertIn("only the roles", said("set", "user:dev1", "requester", "--duration", "1d", code=5))
         self.assertIn(f"spiffe://{DOMAIN}/workload/proxy1", said("set", "workload:proxy1", "enforcer", code=6))

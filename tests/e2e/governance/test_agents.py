@@ -24,21 +24,41 @@ class Agents(unittest.TestCase):
         cls.cluster.lapse("operator", "policy", "apply", ROOT / "dist" / "policies" / "agents.yaml")
 
     def request(self, user, resource, *flags, code=0):
-        return self.cluster.said(user, "request", "--resource", resource, "--action", "read", "--duration", "10m", "--max-uses", "50",
-                                 "--reason", "review of change 4711", "--output", "id", *flags, code=code).strip()
+        return self.cluster.said(
+            user,
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "read",
+            "--duration",
+            "10m",
+            "--max-uses",
+            "50",
+            "--reason",
+            "review of change 4711",
+            "--output",
+            "id",
+            *flags,
+            code=code,
+        ).strip()
 
     def grant(self, grant):
         return json.loads(self.cluster.said("auditor", "get", grant, "--output", "json"))["grant"]
 
     def is_allowed(self, subject, resource, shown):
-        return self.cluster.grants("proxy1", "Check", subject=principal(subject), resource=resource, action="read", spiffe_id=principal(shown)).allowed
+        return self.cluster.grants(
+            "proxy1", "Check", subject=principal(subject), resource=resource, action="read", spiffe_id=principal(shown)
+        ).allowed
 
     def test_grant_is_bound_to_its_requester(self):
         grant = self.request("bot", "repo/own")
         self.assertEqual(self.grant(grant)["binding"]["spiffe_id"], principal("bot"))
         self.assertTrue(self.is_allowed("bot", "repo/own", "bot"))
         self.assertFalse(self.is_allowed("bot", "repo/own", "other"))
-        self.assertIn("not to another's", self.request("bot", "repo/foreign", "--bind-spiffe-id", principal("other"), code=5))
+        self.assertIn(
+            "not to another's", self.request("bot", "repo/foreign", "--bind-spiffe-id", principal("other"), code=5)
+        )
 
     def test_delegated_grant_works_for_the_helper_and_ends_with_the_agents_grant(self):
         parent = self.request("bot", "repo/shop")

@@ -76,7 +76,9 @@ class Apply(unittest.TestCase):
         env = {**self.cluster.environment("operator"), "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
         shell = lambda text: run("bash", "-ec", text, env=env, cwd=self.dir).stdout
         shell(first)
-        (self.dir / "access/orders.yaml").write_text(re.sub(r"2027-\d\d-\d\d", day(90), documents.block(PAGE, "orders-dba1")))
+        (self.dir / "access/orders.yaml").write_text(
+            re.sub(r"2027-\d\d-\d\d", day(90), documents.block(PAGE, "orders-dba1"))
+        )
         output = shell(second)
         self.assertIn("roles of user:dba1: new\n+   - member: user:dba1\n+     roles: [requester, approver]\n", output)
         self.assertRegex(output, r"CHANGES_APPLIED.*user:operator.*access@1f3c9a2  dba1 joins the team")
@@ -84,19 +86,31 @@ class Apply(unittest.TestCase):
         self.assertEqual(list(self.eligible()["orders-dba1"].actions), ["read", "write"])
         revision = self.revision()
         self.assertIn(f"4 changes are applied, at revision {revision}.", output)
-        self.assertEqual(shell(nightly) + shell("lapse apply access --prune --reason again"), "Nothing to change.\n" * 2)
+        self.assertEqual(
+            shell(nightly) + shell("lapse apply access --prune --reason again"), "Nothing to change.\n" * 2
+        )
         self.assertEqual(self.revision(), revision)
         self.cluster.assert_one_history()
 
     def test_existing_files_are_applied_and_exported_again(self):
-        for name in ("policies/production.yaml", "policies/production-tests.yaml", "issuers/corp.yaml", "issuers/ci.yaml", "issuers/claims.json"):
+        for name in (
+            "policies/production.yaml",
+            "policies/production-tests.yaml",
+            "issuers/corp.yaml",
+            "issuers/ci.yaml",
+            "issuers/claims.json",
+        ):
             shutil.copy(ROOT / "dist" / name, self.dir / "f")
-        self.write(odd="issuer: odd\nurl: http://127.0.0.1:1\nclient_id: x\nperson: {name: sub, groups: g, only_groups: ['a.b+*', 'CORP\\dba']}\n",
-                   more="domains: [new.example]\nroles:\n  - {member: Dev7@new.example, roles: [requester]}\n  - {member: 'group:Data Admins', roles: [auditor]}\n")
+        self.write(
+            odd="issuer: odd\nurl: http://127.0.0.1:1\nclient_id: x\nperson: {name: sub, groups: g, only_groups: ['a.b+*', 'CORP\\dba']}\n",
+            more="domains: [new.example]\nroles:\n  - {member: Dev7@new.example, roles: [requester]}\n  - {member: 'group:Data Admins', roles: [auditor]}\n",
+        )
         self.write(tests="domains: [tested.example]\ntests: []\n")
         self.apply("--yes", "--source", "access@1")
         self.assertLessEqual({"user:dev7", "group:Data%20Admins"}, set(self.roles()))
-        self.assertEqual([policy.source for policy in self.call("Policies", "List", prefix="production").policies], ["access@1"])
+        self.assertEqual(
+            [policy.source for policy in self.call("Policies", "List", prefix="production").policies], ["access@1"]
+        )
         self.lapse("export", "out", user="auditor")
         self.assertIn('"a.b+*"', (self.dir / "out/issuers/odd.yaml").read_text())
         self.assertEqual(self.lapse("diff", "out", "--prune", "--exit-code", user="auditor"), "Nothing to change.\n")
@@ -105,7 +119,11 @@ class Apply(unittest.TestCase):
         self.lapse("export", "secret", user="dev1", code=2)
 
     def test_one_rejected_change_rejects_all_and_diff_predicts_it(self):
-        self.write(a="roles:\n  - {member: user:never, roles: [approver]}\neligibility:\n" + eligibility("a-good", "user:dev1") + eligibility("mine", "user:operator"))
+        self.write(
+            a="roles:\n  - {member: user:never, roles: [approver]}\neligibility:\n"
+            + eligibility("a-good", "user:dev1")
+            + eligibility("mine", "user:operator")
+        )
         revision = self.revision()
         for output in (self.lapse("diff", "f", code=2), self.apply(code=2)):
             self.assertIn("eligibility mine: you cannot make yourself eligible", output)
@@ -119,11 +137,18 @@ class Apply(unittest.TestCase):
         self.set_roles("user:same", "requester")
         self.write(a="roles:\n  - {member: user:same, roles: [requester, approver]}\n")
         reviewed = json.loads(self.lapse("diff", "f", "--output", "json"))
-        self.assertEqual(reviewed["changes"][0]["diff"], "-     roles: [requester]\n+     roles: [requester, approver]\n")
+        self.assertEqual(
+            reviewed["changes"][0]["diff"], "-     roles: [requester]\n+     roles: [requester, approver]\n"
+        )
         self.set_roles("user:same")
         self.assertIn("not the differences that were reviewed", self.apply("--expect", reviewed["id"], code=5))
         # A concurrent change occurs between the read and the write.
-        item = {"kind": "ITEM_ROLES", "name": "Same@example.org", "roles": {"roles": ["approver"]}, "expected_roles": {"roles": ["requester"]}}
+        item = {
+            "kind": "ITEM_ROLES",
+            "name": "Same@example.org",
+            "roles": {"roles": ["approver"]},
+            "expected_roles": {"roles": ["requester"]},
+        }
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "roles of user:same: changed since it was read"):
             self.call("Changes", "Apply", request_id="late", changes={"reason": "late", "items": [item]})
         self.set_roles("user:same", "requester")
@@ -151,19 +176,26 @@ class Apply(unittest.TestCase):
         self.assertEqual(self.roles(), roles)
         self.write(b="domains: []\n")  # This would remove the domain of the operators' certificates.
         self.assertIn("lapse cluster domains remove", self.apply("--prune", "--yes", code=5))
-        self.assertIn("lock yourself out", self.cluster.lapse("operator", "cluster", "domains", "remove", DOMAIN, code=5).stderr)
+        self.assertIn(
+            "lock yourself out", self.cluster.lapse("operator", "cluster", "domains", "remove", DOMAIN, code=5).stderr
+        )
         self.assertEqual(self.roles(), roles)
 
     def test_an_until_date_in_the_past_removes_the_existing_entry(self):
-        files = lambda until: dict(a=f"roles:\n  - {{member: user:soon, roles: [requester, approver], until: {until}}}\n"
-                                   f"  - {{member: user:sooner, roles: [auditor], until: {until}}}\neligibility:\n" + eligibility("soon", "user:soon", until))
+        files = lambda until: dict(
+            a=f"roles:\n  - {{member: user:soon, roles: [requester, approver], until: {until}}}\n"
+            f"  - {{member: user:sooner, roles: [auditor], until: {until}}}\neligibility:\n"
+            + eligibility("soon", "user:soon", until)
+        )
         self.write(**files(day(30)))
         self.apply("--yes")
         self.write(**files(day(-2)))
         self.lapse("diff", "f", "--exit-code", code=8)
         self.apply()
         roles = self.roles()
-        self.assertEqual((roles["user:soon"], "user:sooner" in roles, "soon" in self.eligible()), (["requester"], False, False))
+        self.assertEqual(
+            (roles["user:soon"], "user:sooner" in roles, "soon" in self.eligible()), (["requester"], False, False)
+        )
         self.assertIn("Nothing to change.", self.apply())
         # An expired entry grants nothing, but it still removes the member's current roles.
         self.write(a=f"roles:\n  - {{member: user:soon, roles: [approver], until: {day(-2)}}}\n")
@@ -171,15 +203,32 @@ class Apply(unittest.TestCase):
         self.assertNotIn("user:soon", self.roles())
 
     def test_files_do_not_restore_expired_entries_or_leavers(self):
-        files = lambda until: dict(a=f"roles:\n  - {{member: user:gone, roles: [requester]}}\n  - {{member: user:idle, roles: [auditor]}}\neligibility:\n"
-                                   + eligibility("idle", "user:idle", until) + eligibility("past", "user:dev1", day(-2)))
+        files = lambda until: dict(
+            a=f"roles:\n  - {{member: user:gone, roles: [requester]}}\n  - {{member: user:idle, roles: [auditor]}}\neligibility:\n"
+            + eligibility("idle", "user:idle", until)
+            + eligibility("past", "user:dev1", day(-2))
+        )
         self.write(**files(day(30)))
         self.assertIn("eligibility past: skipped: its `until` has passed", self.apply())
         self.call("Locks", "Offboard", request_id="gone", subject="user:gone", reason="has left")
-        self.call("Eligibilities", "StartCampaign", request_id="q1", campaign={"name": "q1", "members": ["user:idle"], "due_ms": -1})
-        eventually("the campaign has removed both entries", lambda: "idle" not in self.eligible() and "user:idle" not in self.roles())
+        self.call(
+            "Eligibilities",
+            "StartCampaign",
+            request_id="q1",
+            campaign={"name": "q1", "members": ["user:idle"], "due_ms": -1},
+        )
+        eventually(
+            "the campaign has removed both entries",
+            lambda: "idle" not in self.eligible() and "user:idle" not in self.roles(),
+        )
         output = self.apply(code=9)
-        for line in ("skipped 3 entries that would restore removed access", "roles of user:gone: skipped: its member was offboarded", "roles of user:idle: skipped: it expired", "eligibility idle: skipped: it expired", "Nothing to change."):
+        for line in (
+            "skipped 3 entries that would restore removed access",
+            "roles of user:gone: skipped: its member was offboarded",
+            "roles of user:idle: skipped: it expired",
+            "eligibility idle: skipped: it expired",
+            "Nothing to change.",
+        ):
             self.assertIn(line, output)
         self.write(**files(day(60)))
         self.assertIn("skipped 2 entries that", self.apply(code=9))
@@ -188,15 +237,26 @@ class Apply(unittest.TestCase):
     def test_a_policy_that_ends_grants_waits_for_the_enforcement_points(self):
         self.write(p=POLICY % ("ends", "k8s/*"))
         self.apply()
-        ask = lambda name: self.cluster.grants("dev1", "Request", request_id=name, subject=principal("dev1"), resource=f"k8s/{name}/x", actions=["read"],
-                                               duration_ms=600_000, justification="a test").grant
+        ask = lambda name: self.cluster.grants(
+            "dev1",
+            "Request",
+            request_id=name,
+            subject=principal("dev1"),
+            resource=f"k8s/{name}/x",
+            actions=["read"],
+            duration_ms=600_000,
+            justification="a test",
+        ).grant
         first, second = ask("a"), ask("b")
         with Point(self.cluster, "ingress", scope=["k8s/*"]) as point:
             self.write(p=POLICY % ("ends", "k8s/b/*"))
             output = self.apply("--timeout", "3m")
             self.assertIn(f"! {first.id} of user:dev1 on k8s/a/x: no longer allowed; will be revoked", output)
             self.assertIn("1: 1 enforced", output)
-            self.assertEqual([self.cluster.grants("operator", "Get", grant_id=grant.id).grant.state for grant in (first, second)], [REVOKED, ACTIVE])
+            self.assertEqual(
+                [self.cluster.grants("operator", "Get", grant_id=grant.id).grant.state for grant in (first, second)],
+                [REVOKED, ACTIVE],
+            )
         with Point(self.cluster, "weak", scope=["k8s/*"], ends="NOTHING"):
             self.write(p=POLICY % ("ends", "k8s/c/*"))
             self.assertIn("NOT ENDED: the change is committed", self.apply("--timeout", "3m", code=7))

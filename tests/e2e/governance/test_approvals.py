@@ -13,7 +13,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import ROLES, USERS, Cluster, eventually, principal
 
 USERS.update({name: f"user/{name}" for name in ("lead1", "lead2", "dba1", "lapsing")})
-ROLES.update({"lead1": ["approver"], "lead2": ["approver", "requester"], "dba1": ["approver"], "lapsing": ["requester"]})
+ROLES.update(
+    {"lead1": ["approver"], "lead2": ["approver", "requester"], "dba1": ["approver"], "lapsing": ["requester"]}
+)
 
 POLICY = """\
 policy: production
@@ -68,8 +70,22 @@ class Approvals(unittest.TestCase):
         return self.cluster.said(user, *args, **how)
 
     def request(self, user="dev1", resource="db/prod/orders", code=0, *flags):
-        return self.lapse(user, "request", "--resource", resource, "--action", "read", "--duration", "10m",
-                          "--reason", "look at order 4711", "--output", "id", *flags, code=code).strip()
+        return self.lapse(
+            user,
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "read",
+            "--duration",
+            "10m",
+            "--reason",
+            "look at order 4711",
+            "--output",
+            "id",
+            *flags,
+            code=code,
+        ).strip()
 
     def grant(self, grant):
         return json.loads(self.lapse("auditor", "get", grant, "--output", "json"))["grant"]
@@ -85,8 +101,14 @@ class Approvals(unittest.TestCase):
         self.lapse("dba1", "approve", grant, "--reason", "replica is down, so be it")
         got = self.grant(grant)
         self.assertEqual((got["state"], got["policy"], got["rule"]), ("ACTIVE", "production", "in-steps"))
-        self.assertEqual([(a["approver"], a["comment"]) for a in got["approvals"]],
-                         [(principal("oncall"), "fine with me"), (principal("lead1"), "agreed"), (principal("dba1"), "replica is down, so be it")])
+        self.assertEqual(
+            [(a["approver"], a["comment"]) for a in got["approvals"]],
+            [
+                (principal("oncall"), "fine with me"),
+                (principal("lead1"), "agreed"),
+                (principal("dba1"), "replica is down, so be it"),
+            ],
+        )
         revisions = [a["revision"] for a in got["approvals"]]
         self.assertEqual(revisions, sorted(set(revisions)))
         self.assertEqual(revisions[-1], got["approved_revision"])
@@ -106,13 +128,22 @@ class Approvals(unittest.TestCase):
         self.assertIn("already", self.lapse("lead2", "approve", grant, code=2))
         self.lapse("lead1", "approve", grant)
         self.assertEqual(self.grant(grant)["state"], "ACTIVE")
-        self.cluster.call("operator", "Cluster", "SetRoles", request_id="dev1-approves",
-                          binding={"member": principal("dev1"), "roles": ["requester", "approver"]})
-        self.assertIn("approvers cannot decide requests for themselves", self.lapse("dev1", "approve", self.request(), code=2))
+        self.cluster.call(
+            "operator",
+            "Cluster",
+            "SetRoles",
+            request_id="dev1-approves",
+            binding={"member": principal("dev1"), "roles": ["requester", "approver"]},
+        )
+        self.assertIn(
+            "approvers cannot decide requests for themselves", self.lapse("dev1", "approve", self.request(), code=2)
+        )
 
     def test_automatic_rule_approves_immediately_and_is_recorded(self):
         got = self.grant(self.request(resource="db/test/orders"))
-        self.assertEqual((got["state"], got["automatic"], got.get("approvals"), got["rule"]), ("ACTIVE", True, None, "automatic"))
+        self.assertEqual(
+            (got["state"], got["automatic"], got.get("approvals"), got["rule"]), ("ACTIVE", True, None, "automatic")
+        )
         self.assertEqual(got["approved_ms"], got["requested_ms"])
 
     def test_undecided_request_times_out_as_its_rule_specifies(self):

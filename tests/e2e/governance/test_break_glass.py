@@ -56,8 +56,22 @@ class BreakGlass(unittest.TestCase):
         return self.cluster.said(user, *args, **how)
 
     def request(self, user, *flags, resource="db/prod/orders", why="the orders are lost", code=0):
-        return self.lapse(user, "request", "--resource", resource, "--action", "read", "--duration", "10m", "--reason", why,
-                          "--output", "id", *flags, code=code).strip()
+        return self.lapse(
+            user,
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "read",
+            "--duration",
+            "10m",
+            "--reason",
+            why,
+            "--output",
+            "id",
+            *flags,
+            code=code,
+        ).strip()
 
     def break_glass(self, user="dev1", *flags, **kwargs):
         return self.request(user, "--break-glass", *flags, **kwargs)
@@ -66,14 +80,22 @@ class BreakGlass(unittest.TestCase):
         return self.lapse(user, "break-glass", "close", grant, "--verdict", verdict, "--reason", comment, **kwargs)
 
     def reviews(self, *flags):
-        return {r["name"]: r for r in map(json.loads, self.lapse("auditor", "break-glass", "list", "--output", "json", *flags).splitlines())}
+        return {
+            r["name"]: r
+            for r in map(
+                json.loads, self.lapse("auditor", "break-glass", "list", "--output", "json", *flags).splitlines()
+            )
+        }
 
     def test_grant_is_active_immediately_marked_and_awaits_review(self):
         grant = self.break_glass()
         got = json.loads(self.lapse("dev1", "get", grant, "--output", "json"))["grant"]
         self.assertEqual((got["state"], got["break_glass"], got["rule"]), ("ACTIVE", True, "within-a-day"))
         review = self.reviews()[grant]
-        self.assertEqual((review["requester"], review["justification"], review.get("overdue")), (principal("dev1"), "the orders are lost", None))
+        self.assertEqual(
+            (review["requester"], review["justification"], review.get("overdue")),
+            (principal("dev1"), "the orders are lost", None),
+        )
         self.assertEqual(int(review["due_ms"]) - int(review["opened_ms"]), 24 * 3600 * 1000)
         self.assertIn(grant, self.lapse("lead1", "break-glass", "list"))
         self.close("lead1", grant)
@@ -83,8 +105,20 @@ class BreakGlass(unittest.TestCase):
     def test_grant_requires_a_rule_a_reason_a_short_duration_and_an_immediate_start(self):
         self.assertIn("justification", self.break_glass(why="help", code=5))
         self.assertIn("must start immediately", self.break_glass("dev1", "--not-before", "+10m", code=1))
-        output = self.lapse("dev1", "request", "--break-glass", "--resource", "db/prod/orders", "--action", "read", "--duration", "2h",
-                          "--reason", "the orders are lost", code=5)
+        output = self.lapse(
+            "dev1",
+            "request",
+            "--break-glass",
+            "--resource",
+            "db/prod/orders",
+            "--action",
+            "read",
+            "--duration",
+            "2h",
+            "--reason",
+            "the orders are lost",
+            code=5,
+        )
         self.assertIn("30", output)
         self.break_glass(resource="host/web1", code=2)
 
@@ -99,7 +133,12 @@ class BreakGlass(unittest.TestCase):
     def test_an_overdue_review_bars_requester_and_subject_until_it_is_closed(self):
         grant = self.break_glass("dev3", "--subject", principal("dev4"), resource="db/soon/x")
         eventually("the review is overdue", lambda: self.reviews("--overdue").get(grant))
-        for user, flags in (("dev3", ()), ("dev4", ()), ("dev3", ("--break-glass",)), ("dev1", ("--subject", principal("dev4")))):
+        for user, flags in (
+            ("dev3", ()),
+            ("dev4", ()),
+            ("dev3", ("--break-glass",)),
+            ("dev1", ("--subject", principal("dev4"))),
+        ):
             self.assertIn(f"the review of break-glass grant {grant} is overdue", self.request(user, *flags, code=5))
         self.request("dev2")
         self.close("lead1", grant, verdict="misused", comment="nothing was lost")
@@ -122,8 +161,13 @@ class BreakGlass(unittest.TestCase):
 
     def test_invalid_usage_is_explained(self):
         grant = self.break_glass()
-        self.assertIn("verdict", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "perhaps", "--reason", "x", code=64))
-        self.assertIn("requires --reason", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "justified", code=64))
+        self.assertIn(
+            "verdict",
+            self.lapse("lead1", "break-glass", "close", grant, "--verdict", "perhaps", "--reason", "x", code=64),
+        )
+        self.assertIn(
+            "requires --reason", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "justified", code=64)
+        )
         self.assertIn("id", self.close("lead1", "nonsense", code=1))
         self.close("lead1", grant)
 

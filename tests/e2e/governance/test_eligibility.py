@@ -27,7 +27,9 @@ class Eligibility(unittest.TestCase):
         cls.cluster = Cluster()
         cls.cluster.__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
-        cls.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["requester", "operator"]})
+        cls.cluster.call(
+            "operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["requester", "operator"]}
+        )
 
     def tearDown(self):
         for name in self.lapse("operator", "eligibility", "list", "--output", "id").split():
@@ -40,15 +42,43 @@ class Eligibility(unittest.TestCase):
 
     def put(self, name, member="dev1", resource="db/prod/*", expires="+30d", by="operator", **kwargs):
         member = principal(member) if "*" not in member else member
-        return self.lapse(by, "eligibility", "put", name, "--member", member, "--resource", resource, "--expires", expires,
-                          "--reason", "on call for orders", **kwargs)
+        return self.lapse(
+            by,
+            "eligibility",
+            "put",
+            name,
+            "--member",
+            member,
+            "--resource",
+            resource,
+            "--expires",
+            expires,
+            "--reason",
+            "on call for orders",
+            **kwargs,
+        )
 
     def listed(self, what="eligibility"):
-        return {o["name"]: o for o in map(json.loads, self.lapse("auditor", what, "list", "--output", "json").splitlines())}
+        return {
+            o["name"]: o for o in map(json.loads, self.lapse("auditor", what, "list", "--output", "json").splitlines())
+        }
 
     def request(self, resource="db/prod/orders", code=0):
-        return self.lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", "10m", "--reason", "look at order 4711",
-                          "--output", "id", code=code)
+        return self.lapse(
+            "dev1",
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "read",
+            "--duration",
+            "10m",
+            "--reason",
+            "look at order 4711",
+            "--output",
+            "id",
+            code=code,
+        )
 
     def test_eligibility_is_listed_on_every_node_and_can_be_removed(self):
         self.assertIn("orders is saved", self.put("orders"))
@@ -87,7 +117,10 @@ class Eligibility(unittest.TestCase):
         before = self.listed()["orders"]["expires_ms"]
         output = self.lapse("dev2", "eligibility", "certify", "orders", "--expires", "+60d", code=2)
         self.assertIn("cannot certify your own", output)
-        self.assertIn("cannot extend your own", self.put("orders", member=principal("dev2") + "*", by="dev2", expires="+60d", code=2))
+        self.assertIn(
+            "cannot extend your own",
+            self.put("orders", member=principal("dev2") + "*", by="dev2", expires="+60d", code=2),
+        )
         self.assertIn("you cannot make yourself eligible", self.put("mine", member="dev2", by="dev2", code=2))
         self.lapse("operator", "eligibility", "certify", "orders", "--expires", "+60d", "--reason", "still on call")
         after = self.listed()["orders"]
@@ -98,7 +131,18 @@ class Eligibility(unittest.TestCase):
         self.put("a")
         self.put("b", member="dev2", resource="db/*")
         self.put("c", resource="web/*")
-        self.lapse("operator", "campaign", "start", "q1", "--due", "+15s", "--resource", "db/prod/*", "--reason", "every quarter")
+        self.lapse(
+            "operator",
+            "campaign",
+            "start",
+            "q1",
+            "--due",
+            "+15s",
+            "--resource",
+            "db/prod/*",
+            "--reason",
+            "every quarter",
+        )
         self.assertEqual(self.listed("campaign")["q1"]["items"], 2)
         self.lapse("operator", "eligibility", "certify", "a", "--expires", "+60d")
         eventually("the campaign has finished", lambda: "q1" not in self.listed("campaign"))
@@ -108,7 +152,10 @@ class Eligibility(unittest.TestCase):
     def test_closing_a_campaign_keeps_all_eligibility(self):
         self.put("a")
         self.lapse("operator", "campaign", "start", "q2", "--due", "+14d")
-        self.assertIn("a campaign with this name is in progress", self.lapse("operator", "campaign", "start", "q2", "--due", "+7d", code=5))
+        self.assertIn(
+            "a campaign with this name is in progress",
+            self.lapse("operator", "campaign", "start", "q2", "--due", "+7d", code=5),
+        )
         self.assertIn("2", self.lapse("auditor", "campaign", "list"))
         self.lapse("operator", "campaign", "close", "q2", "--reason", "begun by mistake")
         self.assertEqual(self.lapse("auditor", "campaign", "list"), "There are no open campaigns.\n")
@@ -121,7 +168,10 @@ class Eligibility(unittest.TestCase):
         self.assertIn("name may contain only", self.put("a b", code=1))
         self.assertIn("resource must be", self.put("x", resource="db//x", code=1))
         self.assertIn("requires --member", self.lapse("operator", "eligibility", "put", "x", code=64))
-        self.assertIn("due_ms is in the past", self.lapse("operator", "campaign", "start", "x", "--due", "2020-01-01T00:00:00Z", code=1))
+        self.assertIn(
+            "due_ms is in the past",
+            self.lapse("operator", "campaign", "start", "x", "--due", "2020-01-01T00:00:00Z", code=1),
+        )
         self.assertIn("requires a subcommand", self.lapse("operator", "campaign", code=64))
         self.lapse("dev1", "eligibility", "list", code=2)
 

@@ -51,8 +51,17 @@ class WithAgent(unittest.TestCase):
         certificate, key, ca = self.cluster.pki.files("proxy1")
         self.state = self.cluster.dir / "agent-state"
         self.config = self.cluster.dir / "agent.conf"
-        self.config.write_text(CONFIG.format(endpoints=",".join(n.endpoint for n in self.cluster.nodes), certificate=certificate, key=key, authorities=ca,
-                                             state=self.state, port=self.port, metrics=self.metrics))
+        self.config.write_text(
+            CONFIG.format(
+                endpoints=",".join(n.endpoint for n in self.cluster.nodes),
+                certificate=certificate,
+                key=key,
+                authorities=ca,
+                state=self.state,
+                port=self.port,
+                metrics=self.metrics,
+            )
+        )
         self.start_agent()
 
     def start_agent(self, *flags):
@@ -71,10 +80,21 @@ class WithAgent(unittest.TestCase):
 
     @staticmethod
     def question(action="read", **context):
-        return {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "database", "id": "db/prod/orders"}, "action": {"name": action}, "context": context}
+        return {
+            "subject": {"type": "user", "id": "dev1"},
+            "resource": {"type": "database", "id": "db/prod/orders"},
+            "action": {"name": action},
+            "context": context,
+        }
 
     def evaluate(self, question):
-        status, headers, body = fetch(self.port, "/access/v1/evaluation", {"Content-Type": "application/json", "X-Request-ID": "42"}, "POST", json.dumps(question))
+        status, headers, body = fetch(
+            self.port,
+            "/access/v1/evaluation",
+            {"Content-Type": "application/json", "X-Request-ID": "42"},
+            "POST",
+            json.dumps(question),
+        )
         self.assertEqual((status, headers["X-Request-ID"]), (200, "42"), body)
         return json.loads(body)
 
@@ -92,11 +112,22 @@ class WithAgent(unittest.TestCase):
         self.assertEqual((context["grant"], context["subject"]), (grant.id, "user:dev1"))
         self.assertGreater(context["valid_for_ms"], 0)
         self.assertFalse(self.agent_verdict(self.question("drop"))[0])
-        done = cli(self.cluster, "operator", "lock", "subject", "user:dev1", "--reason", "stolen", "--until", "received")
+        done = cli(
+            self.cluster, "operator", "lock", "subject", "user:dev1", "--reason", "stolen", "--until", "received"
+        )
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertEqual(self.agent_verdict(self.question()), (False, "LOCKED"))
-        for type_, body, status in (("application/json", "{", 400), ("application/json", "{}", 400), ("text/plain", "{}", 415), ("application/json", " " * 20000, 413)):
-            self.assertEqual(fetch(self.port, "/access/v1/evaluation", {"Content-Type": type_}, "POST", body)[0], status, (type_, body[:20]))
+        for type_, body, status in (
+            ("application/json", "{", 400),
+            ("application/json", "{}", 400),
+            ("text/plain", "{}", 415),
+            ("application/json", " " * 20000, 413),
+        ):
+            self.assertEqual(
+                fetch(self.port, "/access/v1/evaluation", {"Content-Type": type_}, "POST", body)[0],
+                status,
+                (type_, body[:20]),
+            )
         self.assertEqual(fetch(self.port, "/access/v1/evaluation")[0], 405)
         self.assertEqual(fetch(self.cluster.nodes[0].http_port, "/access/v1/evaluation")[0], 404)
 
@@ -109,7 +140,11 @@ class WithAgent(unittest.TestCase):
         done = cli(self.cluster, "dev1", "token", grant.id, "--out", path)
         self.assertEqual(done.returncode, 0, done.stderr)
         token = path.read_text().strip()
-        ask = lambda text=token: fetch(self.port, "/auth", {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {text}"})
+        ask = lambda text=token: fetch(
+            self.port,
+            "/auth",
+            {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {text}"},
+        )
         eventually("the agent has received the token", lambda: ask()[0] == 200)
         self.assertEqual(ask()[1]["X-Lapse-Subject"], principal("dev1"))
         wrong = token[:-1] + ("A" if token[-1] != "A" else "B")
@@ -151,16 +186,27 @@ class WithAgent(unittest.TestCase):
         for node in self.cluster.nodes:
             node.start()
         self.cluster.wait_ready()
-        self.assertTrue(self.cluster.grants("operator", "Check", subject=principal("dev1"), resource=first.resource, action="read").allowed, "the cluster must be back in its old state")
+        self.assertTrue(
+            self.cluster.grants(
+                "operator", "Check", subject=principal("dev1"), resource=first.resource, action="read"
+            ).allowed,
+            "the cluster must be back in its old state",
+        )
         eventually("the agent detects the rollback", lambda: self.agent_verdict(question) == (False, "FAILED"))
         self.assertRegex(fetch(self.port, "/readyz")[2], "FAILED.*the cluster was rolled back")
         self.assertIn("lapse_guard_history_mismatch 1\n", fetch(self.metrics, "/metrics")[2])
         self.assertGreaterEqual(int(self.kept()["revision"]), revoked.revision)
-        self.assertIn(bytes.fromhex(self.kept()["recoveryKey"]), base64.b64decode((self.cluster.pki.dir / "recovery.pub").read_text().split("-----")[2]))
+        self.assertIn(
+            bytes.fromhex(self.kept()["recoveryKey"]),
+            base64.b64decode((self.cluster.pki.dir / "recovery.pub").read_text().split("-----")[2]),
+        )
         self.assertEqual(os.stat(self.state / "history.json").st_mode & 0o777, 0o600)
         self.agent.stop(signal.SIGKILL)
         self.start_agent()
-        eventually("the next process also detects the rollback", lambda: fetch(self.port, "/readyz")[0] == 503 and self.agent_verdict(question) == (False, "FAILED"))
+        eventually(
+            "the next process also detects the rollback",
+            lambda: fetch(self.port, "/readyz")[0] == 503 and self.agent_verdict(question) == (False, "FAILED"),
+        )
         self.assertTrue(any(node.metric("lapse_point_invalid_cursors_total") > 0 for node in self.cluster.nodes))
         self.assertEqual(self.agent.stop(), 0)
         self.start_agent("--accept-new-history")

@@ -40,10 +40,25 @@ class Extend(unittest.TestCase):
         return done.stdout if code == 0 else done.stderr
 
     def request(self, resource, duration, code=0):
-        return self.lapse("request", "--resource", resource, "--action", "read", "--duration", duration, "--reason", "order 4711", "--output", "id", code=code).strip()
+        return self.lapse(
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "read",
+            "--duration",
+            duration,
+            "--reason",
+            "order 4711",
+            "--output",
+            "id",
+            code=code,
+        ).strip()
 
     def extend(self, grant, *args, code=0):
-        return self.lapse("extend", grant, "--reason", "the index is half built", "--output", "id", *args, code=code).strip()
+        return self.lapse(
+            "extend", grant, "--reason", "the index is half built", "--output", "id", *args, code=code
+        ).strip()
 
     def grant(self, grant):
         return json.loads(self.lapse("get", grant, "--output", "json"))["grant"]

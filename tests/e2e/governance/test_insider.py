@@ -77,8 +77,14 @@ class Insider(unittest.TestCase):
         self.lapse("operator", "policy", "apply", file)
 
     def ask(self, user="dev1", node=None, **fields):
-        fields = {"subject": principal(user), "resource": "db/prod/orders", "actions": ["read"], "justification": "look at order 4711",
-                  "duration_ms": 600_000, **fields}
+        fields = {
+            "subject": principal(user),
+            "resource": "db/prod/orders",
+            "actions": ["read"],
+            "justification": "look at order 4711",
+            "duration_ms": 600_000,
+            **fields,
+        }
         return self.cluster.grants(user, "Request", node, **fields).grant
 
     # --- bypassing deny rules
@@ -91,7 +97,9 @@ class Insider(unittest.TestCase):
         tries += [("dev2", {"resource": card, "subject": name}) for name in names]
         tries += [("dev1", {"resource": card, "subject": principal("dev2")})]
         for i, (user, fields) in enumerate(tries):
-            with self.subTest(user=user, **fields), refused(self, grpc.StatusCode.PERMISSION_DENIED, "policy insider, rule never denies"):
+            with self.subTest(user=user, **fields), refused(
+                self, grpc.StatusCode.PERMISSION_DENIED, "policy insider, rule never denies"
+            ):
                 self.ask(user, self.cluster.nodes[i % 3], **fields)
         self.assertEqual(self.ask("dev2", resource=card).state, ACTIVE)
         self.assertEqual(self.ask(resource=card, actions=["list"]).state, ACTIVE)
@@ -130,13 +138,18 @@ class Insider(unittest.TestCase):
     def test_grant_shows_its_conditions_and_pending_approvers(self):
         version = self.cluster.call("auditor", "Policies", "List").policies[0].version
         output = self.lapse("dev1", "get", self.ask().id)
-        self.assertRegex(output, rf"\n  policy +insider, version {version}, rule read\n  approved by +the rule, automatically\n")
+        self.assertRegex(
+            output, rf"\n  policy +insider, version {version}, rule read\n  approved by +the rule, automatically\n"
+        )
         self.assertNotIn("waits for", output)
         self.lapse("operator", "cluster", "roles", "set", "user:dba*", "approver")
         self.addCleanup(self.lapse, "operator", "cluster", "roles", "set", "user:dba*", "--remove")
         grant = self.ask(resource="stage/x").id
         output = self.lapse("dev1", "get", grant)
-        self.assertRegex(output, r"\n  waits for +step 1 of 2: 1 more of user:oncall user:lead\*\n  waits for +step 2 of 2: 2 more of user:dba\*\n")
+        self.assertRegex(
+            output,
+            r"\n  waits for +step 1 of 2: 1 more of user:oncall user:lead\*\n  waits for +step 2 of 2: 2 more of user:dba\*\n",
+        )
         self.lapse("oncall", "approve", grant)
         output = self.lapse("dev1", "get", grant)
         self.assertEqual(re.findall(r"waits for +(.*)", output), ["step 2 of 2: 2 more of user:dba*"])
@@ -144,11 +157,25 @@ class Insider(unittest.TestCase):
     # --- self-granted eligibility
 
     def test_operator_cannot_make_themselves_eligible(self):
-        self.cluster.call("operator", "Cluster", "SetRoles", request_id="operators", binding={"member": principal("boss"), "roles": ["operator", "approver"]})
-        self.cluster.call("boss", "Cluster", "SetRoles", request_id="operator-asks",
-                          binding={"member": principal("operator"), "roles": ["operator", "requester"]})
+        self.cluster.call(
+            "operator",
+            "Cluster",
+            "SetRoles",
+            request_id="operators",
+            binding={"member": principal("boss"), "roles": ["operator", "approver"]},
+        )
+        self.cluster.call(
+            "boss",
+            "Cluster",
+            "SetRoles",
+            request_id="operator-asks",
+            binding={"member": principal("operator"), "roles": ["operator", "requester"]},
+        )
         put = ("--resource", "vault/*", "--expires", "+30d", "--reason", "on call")
-        self.assertIn("you cannot make yourself eligible", self.lapse("operator", "eligibility", "put", "own", "--member", principal("operator"), *put, code=2))
+        self.assertIn(
+            "you cannot make yourself eligible",
+            self.lapse("operator", "eligibility", "put", "own", "--member", principal("operator"), *put, code=2),
+        )
         self.lapse("operator", "eligibility", "put", "team", "--member", "user:op*", *put)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "needs an eligibility"):
             self.ask("operator", resource="vault/x")

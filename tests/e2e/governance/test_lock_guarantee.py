@@ -22,7 +22,9 @@ class LockGuarantee(WithProbes):
     def lock(self, kind, target, node=None, request_id=None, timeout=60, **fields):
         """Makes one attempt to lock. Returns the response and the time at which the caller received it."""
         body = messages("objects").Lock(kind=kind, target=target, reason="stolen", until_ms=fields.pop("until_ms", 0))
-        request = messages("governance").LockRequest(request_id=request_id or str(uuid.uuid4()), lock=body, wait=2, **fields)
+        request = messages("governance").LockRequest(
+            request_id=request_id or str(uuid.uuid4()), lock=body, wait=2, **fields
+        )
         response = self.cluster.stub("operator", "Locks", node).Lock(request, timeout=timeout)
         return response, time.monotonic_ns()
 
@@ -31,7 +33,17 @@ class LockGuarantee(WithProbes):
         self.cluster.call("operator", "Locks", "Unlock", node, name=name, reason="found again")
 
     def lock_by_command(self, kind, target):
-        done = cli(self.cluster, "operator", "lock", "subject" if kind == SUBJECT else "resource", target, "--reason", "stolen", "--until", "enforced")
+        done = cli(
+            self.cluster,
+            "operator",
+            "lock",
+            "subject" if kind == SUBJECT else "resource",
+            target,
+            "--reason",
+            "stolen",
+            "--until",
+            "enforced",
+        )
         returned_ns = time.monotonic_ns()
         self.assertEqual(done.returncode, 0, done.stderr)
         return returned_ns
@@ -43,14 +55,23 @@ class LockGuarantee(WithProbes):
             slot = probe.slot(grant)
             self.assertGreater(slot.permits, 0, "no check was tested")
             late_ns = slot.permit_began_ns - returned_ns
-            self.assertLessEqual(late_ns, 0, f"G5 broken: {probe.name} permitted {grant.id} {ms(late_ns):.3f} ms after its lock had returned")
+            self.assertLessEqual(
+                late_ns,
+                0,
+                f"G5 broken: {probe.name} permitted {grant.id} {ms(late_ns):.3f} ms after its lock had returned",
+            )
             self.assertEqual(probe.check(grant)["verdict"], verdict)
 
     def test_G5_no_check_begun_after_a_lock_returned_permits_until_it_is_lifted(self):
         probes, took = self.one_per_node(pause_us=50), {"grpcio": [], "lapse lock": []}
         grant, other = self.grant(probes), self.grant(probes)
         # The targets are the subject under each of its names, the resource itself, and the subtree that contains the resource.
-        targets = [(SUBJECT, "user:dev1"), (RESOURCE, grant.resource), (SUBJECT, principal("dev1")), (RESOURCE, "db/prod/*")]
+        targets = [
+            (SUBJECT, "user:dev1"),
+            (RESOURCE, grant.resource),
+            (SUBJECT, principal("dev1")),
+            (RESOURCE, "db/prod/*"),
+        ]
         for i in range(ROUNDS):
             kind, target = targets[i % len(targets)]
             began_ns = time.monotonic_ns()
@@ -58,7 +79,9 @@ class LockGuarantee(WithProbes):
                 returned_ns, how = self.lock_by_command(kind, target), "lapse lock"
             else:
                 response, returned_ns = self.lock(kind, target, self.cluster.nodes[i % 3])
-                self.assertEqual((response.barrier.done, response.barrier.points, response.barrier.enforced), (True, 3, 3))
+                self.assertEqual(
+                    (response.barrier.done, response.barrier.points, response.barrier.enforced), (True, 3, 3)
+                )
                 how = "grpcio"
             took[how].append(returned_ns - began_ns)
             self.assert_denied_since(grant, returned_ns, probes)
@@ -99,13 +122,17 @@ class LockGuarantee(WithProbes):
         resumed_ns = probes[0].resume()
         probes[0].wait_deciding()
         probes[0].wait_asked(grant, time.monotonic_ns())
-        self.assertFalse([c for c in probes[0].changes(grant, resumed_ns) if c["began_ns"] > resumed_ns and c["permit"]])
+        self.assertFalse(
+            [c for c in probes[0].changes(grant, resumed_ns) if c["began_ns"] > resumed_ns and c["permit"]]
+        )
         self.assertEqual(probes[0].check(grant)["verdict"], "LOCKED")
 
     def test_late_guard_and_restarted_node_receive_the_lock(self):
         grant = self.cluster.request_active()
         response, _ = self.lock(SUBJECT, "user:dev1")
-        self.assertEqual((response.barrier.done, response.barrier.points), (True, 0), "no enforcement point had to confirm")
+        self.assertEqual(
+            (response.barrier.done, response.barrier.points), (True, 0), "no enforcement point had to confirm"
+        )
         node = self.cluster.followers()[0]
         node.kill()
         node.start()
@@ -123,7 +150,9 @@ class LockGuarantee(WithProbes):
         probes = self.one_per_node(pause_us=50)
         grant = self.grant(probes)
         began_ns = time.monotonic_ns()
-        now_ms = self.cluster.grants("operator", "Get", grant_id=grant.id).time_ms  # The cluster reads this time at `began_ns` or later.
+        now_ms = self.cluster.grants(
+            "operator", "Get", grant_id=grant.id
+        ).time_ms  # The cluster reads this time at `began_ns` or later.
         _, returned_ns = self.lock(SUBJECT, "user:dev1", until_ms=now_ms + 4000)
         self.assert_denied_since(grant, returned_ns, probes)
         for probe in probes:

@@ -40,7 +40,9 @@ class Locks(unittest.TestCase):
     def verdicts(self, subject=DEV1, resource="db/prod/orders"):
         """Returns the verdict of each node."""
         ask = messages("grants").CheckRequest(subject=subject, resource=resource, action="read")
-        return {self.cluster.stub("oncall", "Grants", node).Check(ask, timeout=30).verdict for node in self.cluster.nodes}
+        return {
+            self.cluster.stub("oncall", "Grants", node).Check(ask, timeout=30).verdict for node in self.cluster.nodes
+        }
 
     def test_a_locked_subject_is_denied_on_every_node_until_it_is_lifted(self):
         grant = self.cluster.request_active()
@@ -49,7 +51,11 @@ class Locks(unittest.TestCase):
         self.lapse("operator", "lock", "subject", "user:dev1", "--reason", "laptop stolen")
         self.assertEqual(self.verdicts(), {"LOCKED"})
         self.assertEqual(self.lapse("oncall", "check", DEV1, "db/prod/orders", "read", code=None).returncode, DENIED)
-        self.assertEqual(self.cluster.grants("oncall", "Get", grant_id=grant.id).grant.state, messages("grant").ACTIVE, "the grant must stay active")
+        self.assertEqual(
+            self.cluster.grants("oncall", "Get", grant_id=grant.id).grant.state,
+            messages("grant").ACTIVE,
+            "the grant must stay active",
+        )
         self.unlock("subject:user:dev1")
         self.assertEqual(self.verdicts(), {"ALLOWS"})
 
@@ -57,9 +63,34 @@ class Locks(unittest.TestCase):
         grant = self.cluster.request_active()
         watch = self.cluster.watch("dev1")
         next(watch)
-        waiting = self.lapse("dev1", "request", "--resource", "db/waits", "--action", "read", "--duration", "1h", "--reason", "now", "--output", "id").stdout.strip()
+        waiting = self.lapse(
+            "dev1",
+            "request",
+            "--resource",
+            "db/waits",
+            "--action",
+            "read",
+            "--duration",
+            "1h",
+            "--reason",
+            "now",
+            "--output",
+            "id",
+        ).stdout.strip()
         self.lapse("operator", "lock", "subject", DEV1, "--reason", "laptop stolen")
-        requested = self.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--reason", "now", code=None)
+        requested = self.lapse(
+            "dev1",
+            "request",
+            "--resource",
+            "db/x",
+            "--action",
+            "read",
+            "--duration",
+            "1h",
+            "--reason",
+            "now",
+            code=None,
+        )
         self.assertEqual(requested.returncode, DENIED, requested.stderr)
         self.assertIn("locked", requested.stderr)
         self.assertEqual(self.lapse("dev1", "list", code=None).returncode, DENIED)
@@ -67,8 +98,21 @@ class Locks(unittest.TestCase):
             for _ in watch:
                 pass
         # Another user's request for the locked subject is rejected with the lock's reason.
-        for_it = self.lapse("dev2", "request", "--subject", DEV1, "--resource", "db/x", "--action", "read", "--duration", "1h",
-                            "--reason", "for them", code=None)
+        for_it = self.lapse(
+            "dev2",
+            "request",
+            "--subject",
+            DEV1,
+            "--resource",
+            "db/x",
+            "--action",
+            "read",
+            "--duration",
+            "1h",
+            "--reason",
+            "for them",
+            code=None,
+        )
         self.assertEqual(for_it.returncode, CONFLICT, for_it.stderr)
         self.assertIn("laptop stolen", for_it.stderr)
         self.assertIn("COMPLETED", self.lapse("dev1", "drop", grant.id, "--reason", "stopped").stdout)
@@ -81,7 +125,19 @@ class Locks(unittest.TestCase):
         self.lapse("operator", "lock", "resource", "db/prod/*", "--reason", "restoring a backup")
         self.assertEqual(self.verdicts(resource="db/prod/orders"), {"LOCKED"})
         self.assertEqual(self.verdicts(resource="db/test/orders"), {"ALLOWS"})
-        requested = self.lapse("dev1", "request", "--resource", "db/*", "--action", "read", "--duration", "1h", "--reason", "all", code=None)
+        requested = self.lapse(
+            "dev1",
+            "request",
+            "--resource",
+            "db/*",
+            "--action",
+            "read",
+            "--duration",
+            "1h",
+            "--reason",
+            "all",
+            code=None,
+        )
         self.assertEqual(requested.returncode, CONFLICT, requested.stderr)
         self.assertIn("restoring a backup", requested.stderr)
         self.unlock("resource:db/prod/*")
@@ -101,15 +157,28 @@ class Locks(unittest.TestCase):
                 break
         watch.cancel()
         self.assertEqual([name.removeprefix("EVENT_") for name, _ in types], ["LOCKED", "UNLOCKED"])
-        self.assertEqual([actor for _, actor in types], [principal("operator"), ""], "the lock must be lifted by its expiry")
+        self.assertEqual(
+            [actor for _, actor in types], [principal("operator"), ""], "the lock must be lifted by its expiry"
+        )
 
     def test_a_lock_waits_for_the_enforcement_points_as_a_revocation_does(self):
-        with Point(self.cluster, "edge-1", node=self.cluster.nodes[0]), Point(self.cluster, "edge-2", node=self.cluster.nodes[1]), \
-                Point(self.cluster, "elsewhere", scope=["web/*"], node=self.cluster.nodes[2]):
-            done = json.loads(self.lapse("operator", "lock", "subject", DEV1, "--reason", "stolen", "--output", "json").stdout)
-            self.assertEqual((done["barrier"]["points"], done["barrier"]["enforced"], done["barrier"]["done"]), (3, 3, True))
-            done = json.loads(self.lapse("operator", "lock", "resource", "db/prod/*", "--reason", "restore", "--output", "json").stdout)
-            self.assertEqual((done["barrier"]["points"], done["barrier"]["enforced"], done["barrier"]["done"]), (2, 2, True))
+        with Point(self.cluster, "edge-1", node=self.cluster.nodes[0]), Point(
+            self.cluster, "edge-2", node=self.cluster.nodes[1]
+        ), Point(self.cluster, "elsewhere", scope=["web/*"], node=self.cluster.nodes[2]):
+            done = json.loads(
+                self.lapse("operator", "lock", "subject", DEV1, "--reason", "stolen", "--output", "json").stdout
+            )
+            self.assertEqual(
+                (done["barrier"]["points"], done["barrier"]["enforced"], done["barrier"]["done"]), (3, 3, True)
+            )
+            done = json.loads(
+                self.lapse(
+                    "operator", "lock", "resource", "db/prod/*", "--reason", "restore", "--output", "json"
+                ).stdout
+            )
+            self.assertEqual(
+                (done["barrier"]["points"], done["barrier"]["enforced"], done["barrier"]["done"]), (2, 2, True)
+            )
         self.unlock(f"subject:{DEV1}")
         self.unlock("resource:db/prod/*")
 

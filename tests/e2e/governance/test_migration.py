@@ -42,14 +42,19 @@ def copy_export(directory):
     age = datetime.timedelta(days=(datetime.datetime.now(datetime.timezone.utc) - EXPORTED_AT).days)
     shutil.copytree(EXPORT, directory)
     for name, text in read_files(directory).items():
-        (directory / name).write_text(re.sub(r'(?<=until: ")\d{4}-\d\d-\d\d', lambda day: str(datetime.date.fromisoformat(day[0]) + age), text))
+        (directory / name).write_text(
+            re.sub(r'(?<=until: ")\d{4}-\d\d-\d\d', lambda day: str(datetime.date.fromisoformat(day[0]) + age), text)
+        )
 
 
 class Migration(unittest.TestCase):
     def test_an_export_of_0_4_is_applied_completely(self):
         with Cluster(nodes=1, roles=False, starter=True) as cluster:
+
             def query(*command):
-                return [json.loads(line) for line in cluster.said("operator", *command, "--output", "json").splitlines()]
+                return [
+                    json.loads(line) for line in cluster.said("operator", *command, "--output", "json").splitlines()
+                ]
 
             access = cluster.dir / "access"
             copy_export(access)
@@ -59,20 +64,45 @@ class Migration(unittest.TestCase):
             for step in steps:
                 run("bash", "-ec", step, env=env, cwd=cluster.dir)
 
-            self.assertEqual(cluster.said("operator", "diff", access, "--prune", "--yes", "--exit-code"), "Nothing to change.\n")
-            self.assertEqual({binding["member"]: binding["roles"] for binding in query("cluster", "roles", "list")}, ROLES)
-            self.assertEqual({entry["name"]: entry["member"] for entry in query("eligibility", "list")}, {"dba": "group:dba", "orders-dev1": "user:dev1"})
-            self.assertEqual({policy["name"]: len(policy["rules"]) for policy in query("policy", "list")}, {"agents": 3, "production": 4, "starter": 1})
-            self.assertEqual({issuer["name"] for issuer in query("issuer", "list")}, {"ci", "corp", "partner", "releases"})
+            self.assertEqual(
+                cluster.said("operator", "diff", access, "--prune", "--yes", "--exit-code"), "Nothing to change.\n"
+            )
+            self.assertEqual(
+                {binding["member"]: binding["roles"] for binding in query("cluster", "roles", "list")}, ROLES
+            )
+            self.assertEqual(
+                {entry["name"]: entry["member"] for entry in query("eligibility", "list")},
+                {"dba": "group:dba", "orders-dev1": "user:dev1"},
+            )
+            self.assertEqual(
+                {policy["name"]: len(policy["rules"]) for policy in query("policy", "list")},
+                {"agents": 3, "production": 4, "starter": 1},
+            )
+            self.assertEqual(
+                {issuer["name"] for issuer in query("issuer", "list")}, {"ci", "corp", "partner", "releases"}
+            )
             self.assertIn("corp.example", cluster.said("operator", "cluster", "domains", "list"))
-            self.assertEqual({account["id"]: account["person"] for account in query("account", "list")}, {"00u1abcd": "user:dev1", "user:operator2": "user:oncall"})
+            self.assertEqual(
+                {account["id"]: account["person"] for account in query("account", "list")},
+                {"00u1abcd": "user:dev1", "user:operator2": "user:oncall"},
+            )
             self.assertEqual({lock["target"] for lock in query("locks")}, {"user:dev2", "user:lead1", "db/staging/*"})
 
             # A new export shows that every field arrived, including scopes, owners and expiry times.
             cluster.lapse("operator", "export", cluster.dir / "again")
             self.assertEqual(read_files(cluster.dir / "again"), read_files(access))
 
-            request = "request", "--resource", "web/wiki", "--action", "read", "--duration", "5m", "--reason", "after the migration"
+            request = (
+                "request",
+                "--resource",
+                "web/wiki",
+                "--action",
+                "read",
+                "--duration",
+                "5m",
+                "--reason",
+                "after the migration",
+            )
             self.assertIn("PENDING", cluster.said("dev1", *request))
             self.assertIn("user:dev2 is locked", cluster.said("dev2", *request, code=2))
 

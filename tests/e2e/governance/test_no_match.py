@@ -64,7 +64,10 @@ class NoMatch(unittest.TestCase):
     def test_unknown_user_is_locked_with_yes(self):
         self.lapse("lock", "subject", "user:newcomer", "--yes", *WHY)
         self.assertEqual(self.lock_names(), ["subject:user:newcomer"])
-        self.assertIn("did you mean subject:user:newcomer", self.lapse("unlock", "subject:user:newcomr", code=NOT_FOUND).stderr.lower())
+        self.assertIn(
+            "did you mean subject:user:newcomer",
+            self.lapse("unlock", "subject:user:newcomr", code=NOT_FOUND).stderr.lower(),
+        )
         self.lapse("unlock", "subject:user:newcomer")
 
     def test_a_mistyped_resource_is_not_locked_even_where_a_point_guards_everything(self):
@@ -75,7 +78,9 @@ class NoMatch(unittest.TestCase):
             self.lapse("lock", "resource", "db/prod/*", *WHY)
             self.assertFalse(self.is_allowed())
             self.lapse("unlock", "resource:db/prod/*")
-            self.lapse("lock", "resource", "web/*", *WHY) # An enforcement point covers this resource, although it has never been requested.
+            self.lapse(
+                "lock", "resource", "web/*", *WHY
+            )  # An enforcement point covers this resource, although it has never been requested.
             self.lapse("unlock", "resource:web/*")
             self.lapse("lock", "resource", "*", *WHY)
             self.assertFalse(self.is_allowed())
@@ -85,7 +90,7 @@ class NoMatch(unittest.TestCase):
         with Point(self.cluster, "edge-eu-9"):
             self.refused("lock", "point", "edge-ue-9", *WHY, near="edge-eu-9")
             self.lapse("lock", "point", "edge-eu-9", *WHY)
-        self.lapse("lock", "point", "edge-eu-9", *WHY) # The point is no longer registered.
+        self.lapse("lock", "point", "edge-eu-9", *WHY)  # The point is no longer registered.
         self.lapse("unlock", "point:edge-eu-9")
 
     def test_offboarding_a_mistyped_name_changes_nothing(self):
@@ -106,11 +111,16 @@ class NoMatch(unittest.TestCase):
         self.refused("eligibility", "put", "orders", "--member", "user:lead-*", *put)
         self.cluster.request_active()
         self.assertEqual(self.lapse("eligibility", "put", "orders", "--member", "user:dev*", *put).stderr, "")
-        output = self.lapse("eligibility", "put", "orders", "--member", "user:dev*", "--resource", "db/prdo/orders", *put[2:]).stderr
+        output = self.lapse(
+            "eligibility", "put", "orders", "--member", "user:dev*", "--resource", "db/prdo/orders", *put[2:]
+        ).stderr
         self.assertIn("did you mean db/prod/orders", output)
         for command in ("eligibility", "certify", "ordres", "--expires", "+60d"), ("eligibility", "remove", "ordres"):
             self.assertIn("Did you mean orders?", self.lapse(*command, code=NOT_FOUND).stderr)
-        self.assertIn("no eligibility is in the campaign's scope", self.lapse("campaign", "start", "quarter", "--due", "+1d", "--member", "user:dve1", code=NO_MATCH).stderr)
+        self.assertIn(
+            "no eligibility is in the campaign's scope",
+            self.lapse("campaign", "start", "quarter", "--due", "+1d", "--member", "user:dve1", code=NO_MATCH).stderr,
+        )
         self.assertIn("Did you mean quarter?", self.lapse("campaign", "close", "quartre", code=NOT_FOUND).stderr)
         self.lapse("campaign", "close", "quarter")
         self.lapse("eligibility", "remove", "orders")
@@ -132,7 +142,10 @@ class NoMatch(unittest.TestCase):
             self.assertEqual(self.lapse(command, "--subject", "user:dev9", "--output", "id").stderr, "")
 
     def test_roles_can_be_given_to_new_users_but_removed_only_from_holders(self):
-        members = lambda: {json.loads(line)["member"] for line in self.lapse("cluster", "roles", "list", "--output", "json").stdout.splitlines()}
+        members = lambda: {
+            json.loads(line)["member"]
+            for line in self.lapse("cluster", "roles", "list", "--output", "json").stdout.splitlines()
+        }
         self.assertIn("did you mean user:dev1", self.lapse("cluster", "roles", "set", "user:dev11", "requester").stderr)
         self.assertIn("user:dev11", members())
         self.lapse("cluster", "roles", "set", "user:dev11", "--remove")
@@ -144,22 +157,35 @@ class NoMatch(unittest.TestCase):
 
     def test_policy_with_unknown_names_is_applied_with_a_warning(self):
         file = pathlib.Path(self.cluster.dir) / "policy.yaml"
-        file.write_text("policy: databases\nrules:\n  - name: all\n    requesters: ['user:dev*', 'user:dve1']\n    subjects: ['*']\n"
-                        "    resources: ['db/*']\n    approval: {steps: [{approvers: ['oncall@%s', 'user:lead-*']}]}\n" % DOMAIN)
+        file.write_text(
+            "policy: databases\nrules:\n  - name: all\n    requesters: ['user:dev*', 'user:dve1']\n    subjects: ['*']\n"
+            "    resources: ['db/*']\n    approval: {steps: [{approvers: ['oncall@%s', 'user:lead-*']}]}\n" % DOMAIN
+        )
         output = self.lapse("policy", "apply", file).stderr
-        self.assertEqual(output, "databases: requesters: no principal with a role is named user:dve1\n"
-                               "databases: approvers: no principal with a role is named user:lead-*\n"
-                               "These requesters lose the right to request access, except where a more specific rule allows it:\n"
-                               "  any principal: any action on * (was allowed by built-in/rule)\n")
+        self.assertEqual(
+            output,
+            "databases: requesters: no principal with a role is named user:dve1\n"
+            "databases: approvers: no principal with a role is named user:lead-*\n"
+            "These requesters lose the right to request access, except where a more specific rule allows it:\n"
+            "  any principal: any action on * (was allowed by built-in/rule)\n",
+        )
         self.assertIn("Did you mean databases?", self.lapse("policy", "show", "database", code=NOT_FOUND).stderr)
         self.assertIn("Did you mean databases?", self.lapse("policy", "remove", "database", code=NOT_FOUND).stderr)
-        self.assertIn("Did you mean databases?", self.lapse("revoke", "--policy", "database", *WHY, code=NO_MATCH).stderr)
+        self.assertIn(
+            "Did you mean databases?", self.lapse("revoke", "--policy", "database", *WHY, code=NO_MATCH).stderr
+        )
         self.lapse("policy", "remove", "databases", "--last")
 
     def test_every_user_can_run_whoami(self):
         me = json.loads(self.lapse("whoami", "--output", "json", user="dev1").stdout)
-        self.assertEqual(me, {"name": principal("dev1"), "roles": ["requester"],
-                              "cluster": json.loads(self.lapse("cluster", "status", "--output", "json").stdout)["cluster"]})
+        self.assertEqual(
+            me,
+            {
+                "name": principal("dev1"),
+                "roles": ["requester"],
+                "cluster": json.loads(self.lapse("cluster", "status", "--output", "json").stdout)["cluster"],
+            },
+        )
         self.assertIn("approver", self.lapse("whoami", user="oncall").stdout)
 
 

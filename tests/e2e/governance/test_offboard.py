@@ -27,12 +27,25 @@ class Offboard(unittest.TestCase):
         return messages("grant").GrantState.Name(self.cluster.grants("oncall", "Get", grant_id=grant_id).grant.state)
 
     def ask(self, user, **fields):
-        return self.cluster.grants(user, "Request", request_id=str(uuid.uuid4()), resource="db/prod/orders", actions=["read"],
-                                   justification="look", duration_ms=600_000, **fields).grant
+        return self.cluster.grants(
+            user,
+            "Request",
+            request_id=str(uuid.uuid4()),
+            resource="db/prod/orders",
+            actions=["read"],
+            justification="look",
+            duration_ms=600_000,
+            **fields,
+        ).grant
 
     def put_eligibility(self, name, member):
-        eligibility = messages("objects").Eligibility(name=name, member=member, resources=["db/*"], reason="on call",
-                                                      expires_ms=self.cluster.grants("oncall", "List").time_ms + 86_400_000)
+        eligibility = messages("objects").Eligibility(
+            name=name,
+            member=member,
+            resources=["db/*"],
+            reason="on call",
+            expires_ms=self.cluster.grants("oncall", "List").time_ms + 86_400_000,
+        )
         self.cluster.call("operator", "Eligibilities", "Put", eligibility=eligibility)
 
     def test_one_step_removes_all_access_of_the_user_and_of_no_other_user(self):
@@ -48,16 +61,39 @@ class Offboard(unittest.TestCase):
         lines = [json.loads(line) for line in done.stdout.splitlines()]
         events, last = [line["event"] for line in lines[:-1]], lines[-1]
         self.assertEqual([event["type"] for event in events[:2]], ["EVENT_LOCKED", "EVENT_OFFBOARDED"])
-        self.assertEqual([event["roles"]["member"] for event in events if event["type"] == "EVENT_ROLES_CHANGED"], [DEV1])
-        self.assertEqual([event["eligibility"]["name"] for event in events if event["type"] == "EVENT_ELIGIBILITY_ENDED"], ["dev1-oncall"])
-        ended = {event["grant"]["id"]: event["type"] for event in events if event["type"] in ("EVENT_REVOKED", "EVENT_CANCELLED")}
+        self.assertEqual(
+            [event["roles"]["member"] for event in events if event["type"] == "EVENT_ROLES_CHANGED"], [DEV1]
+        )
+        self.assertEqual(
+            [event["eligibility"]["name"] for event in events if event["type"] == "EVENT_ELIGIBILITY_ENDED"],
+            ["dev1-oncall"],
+        )
+        ended = {
+            event["grant"]["id"]: event["type"]
+            for event in events
+            if event["type"] in ("EVENT_REVOKED", "EVENT_CANCELLED")
+        }
         self.assertEqual(ended, {own.id: "EVENT_REVOKED", for_dev2.id: "EVENT_REVOKED", pending.id: "EVENT_CANCELLED"})
         self.assertEqual(events[-1]["type"], "EVENT_BULK_REVOCATION_COMPLETED")
         self.assertTrue(all(event.get("actor") == principal("operator") for event in events))
-        self.assertEqual((last["barrier"]["points"], last["barrier"]["enforced"], last["barrier"]["grants"]), (1, 1, "3"))
+        self.assertEqual(
+            (last["barrier"]["points"], last["barrier"]["enforced"], last["barrier"]["grants"]), (1, 1, "3")
+        )
         self.assertTrue(self.state(others.id).endswith("PENDING"))
         self.assertTrue(self.state(own.id).endswith("REVOKED"))
-        requested = cluster.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--reason", "back", code=None)
+        requested = cluster.lapse(
+            "dev1",
+            "request",
+            "--resource",
+            "db/x",
+            "--action",
+            "read",
+            "--duration",
+            "1h",
+            "--reason",
+            "back",
+            code=None,
+        )
         self.assertEqual(requested.returncode, DENIED, requested.stderr)
         roles = cluster.lapse("operator", "cluster", "roles", "list").stdout
         self.assertNotIn(DEV1, roles)
@@ -69,8 +105,16 @@ class Offboard(unittest.TestCase):
     def test_human_readable_output_is_the_evidence(self):
         grant = self.cluster.request_active()
         text = self.cluster.lapse("operator", "offboard", "user:dev1", "--reason", "left the company").stdout
-        for words in ("LOCKED", "subject:user:dev1", "left the company", "OFFBOARDED", "ROLES_CHANGED", "REVOKED", grant.id,
-                      "user:dev1 is offboarded: 1 grant revoked, 0 requests cancelled"):
+        for words in (
+            "LOCKED",
+            "subject:user:dev1",
+            "left the company",
+            "OFFBOARDED",
+            "ROLES_CHANGED",
+            "REVOKED",
+            grant.id,
+            "user:dev1 is offboarded: 1 grant revoked, 0 requests cancelled",
+        ):
             self.assertIn(words, text)
         self.assertIn("offboarded", self.cluster.lapse("auditor", "locks").stdout)
 
@@ -89,7 +133,10 @@ class Offboard(unittest.TestCase):
         cluster.leader()
         cluster.lapse("operator", "offboard", DEV1, "--reason", "left")
         alive = cluster.alive()[0]
-        states = {messages("grant").GrantState.Name(cluster.grants("oncall", "Get", alive, grant_id=grant.id).grant.state) for grant in grants}
+        states = {
+            messages("grant").GrantState.Name(cluster.grants("oncall", "Get", alive, grant_id=grant.id).grant.state)
+            for grant in grants
+        }
         self.assertEqual({state.rsplit("_", 1)[-1] for state in states}, {"REVOKED"})
 
     def test_invalid_usage_is_explained(self):

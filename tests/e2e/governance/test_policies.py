@@ -69,8 +69,14 @@ class Policies(unittest.TestCase):
         return self.json("policy", "apply", self.write("applied.yaml", text), *args)[0]["version"]
 
     def ask(self, node=None, user="dev1", **fields):
-        fields = {"subject": principal(user), "resource": "db/prod/orders", "actions": ["connect", "read"], "justification": "look at order 4711",
-                  "duration_ms": 600_000, **fields}
+        fields = {
+            "subject": principal(user),
+            "resource": "db/prod/orders",
+            "actions": ["connect", "read"],
+            "justification": "look at order 4711",
+            "duration_ms": 600_000,
+            **fields,
+        }
         return self.cluster.grants(user, "Request", node, **fields).grant
 
     def state(self, grant):
@@ -80,11 +86,18 @@ class Policies(unittest.TestCase):
 
     def test_applied_policy_is_shown_as_a_file_that_applies_without_changes(self):
         for name in ("production.yaml", "agents.yaml"):
-            output = self.lapse("policy", "apply", ROOT / "dist" / "policies" / name, "--source", "policies@1f3c9a2").stdout
+            output = self.lapse(
+                "policy", "apply", ROOT / "dist" / "policies" / name, "--source", "policies@1f3c9a2"
+            ).stdout
             self.assertRegex(output, r"^(production|agents): new, version \d+\n$")
-        for node_list in [self.cluster.call("auditor", "Policies", "List", node).policies for node in self.cluster.nodes]:
+        for node_list in [
+            self.cluster.call("auditor", "Policies", "List", node).policies for node in self.cluster.nodes
+        ]:
             self.assertEqual([p.name for p in node_list], ["agents", "production"])
-            self.assertEqual({(p.source, p.applied_by, p.version == p.revision) for p in node_list}, {("policies@1f3c9a2", principal("operator"), True)})
+            self.assertEqual(
+                {(p.source, p.applied_by, p.version == p.revision) for p in node_list},
+                {("policies@1f3c9a2", principal("operator"), True)},
+            )
         for name in ("production", "agents"):
             shown = self.lapse("policy", "show", name).stdout
             self.assertTrue(shown.startswith("# Version "), shown)
@@ -104,16 +117,21 @@ class Policies(unittest.TestCase):
         version = self.apply(DATABASES)
         changed = self.write("p.yaml", DATABASES.replace("1h", "2h"))
         self.assertIn("would be changed", self.lapse("policy", "apply", changed, "--dry-run").stdout)
-        self.assertIn("FAILED_PRECONDITION", self.lapse("policy", "apply", changed, "--expect-version", version + 1, code=5).stderr)
+        self.assertIn(
+            "FAILED_PRECONDITION",
+            self.lapse("policy", "apply", changed, "--expect-version", version + 1, code=5).stderr,
+        )
         self.assertEqual(int(self.json("policy", "list")[0]["version"]), version)
         self.lapse("policy", "apply", changed, "--expect-version", version)
         self.assertGreater(int(self.json("policy", "list")[0]["version"]), version)
-        self.assertIn("FAILED_PRECONDITION", self.lapse("policy", "apply", changed, "--expect-version", version, code=5).stderr)
+        self.assertIn(
+            "FAILED_PRECONDITION", self.lapse("policy", "apply", changed, "--expect-version", version, code=5).stderr
+        )
 
     def test_error_has_line_and_column_and_nothing_is_applied(self):
         good = self.write("good.yaml", DATABASES)
         faults = {
-            "requesters: [user:dev*]": ("requestors: [user:dev*]", "4:5", "did you mean \"requesters\"?"),
+            "requesters: [user:dev*]": ("requestors: [user:dev*]", "4:5", 'did you mean "requesters"?'),
             "actions: [connect, read]": ("actions: [connect, Read it]", "6:24", "action"),
             "max_duration: 1h": ("max_duration: 1 hour", "7:19", "not a duration"),
             "approval: {automatic: true}": ("approval: {automatic: true, self: true}", "8:39", "cannot be combined"),
@@ -129,7 +147,9 @@ class Policies(unittest.TestCase):
         self.assertEqual(self.json("policy", "list"), [])
         self.assertIn("No such file", self.lapse("policy", "apply", "missing.yaml", code=3).stderr)
         self.assertIn("defines the same policy", self.lapse("policy", "apply", good, good, code=1).stderr)
-        self.assertIn("require exactly one FILE", self.lapse("policy", "apply", good, good, "--expect-version", 1, code=64).stderr)
+        self.assertIn(
+            "require exactly one FILE", self.lapse("policy", "apply", good, good, "--expect-version", 1, code=64).stderr
+        )
 
     def test_only_operators_change_policies(self):
         file = self.write("p.yaml", DATABASES)
@@ -137,9 +157,11 @@ class Policies(unittest.TestCase):
             self.assertIn("PERMISSION_DENIED", self.lapse("policy", "apply", file, user=user, code=2).stderr)
         self.apply(DATABASES)
         for user in ("dev1", "oncall", "auditor"):
-            self.assertIn("PERMISSION_DENIED", self.lapse("policy", "remove", "databases", "--last", user=user, code=2).stderr)
+            self.assertIn(
+                "PERMISSION_DENIED", self.lapse("policy", "remove", "databases", "--last", user=user, code=2).stderr
+            )
         self.assertIn("PERMISSION_DENIED", self.lapse("policy", "list", user="outsider", code=2).stderr)
-        self.assertIn("there is no policy \"others\"", self.lapse("policy", "show", "others", code=3).stderr)
+        self.assertIn('there is no policy "others"', self.lapse("policy", "show", "others", code=3).stderr)
         self.lapse("policy", "remove", "others", code=3)
 
     # --- deciding
@@ -147,10 +169,16 @@ class Policies(unittest.TestCase):
     def test_a_grant_records_policy_version_and_rule(self):
         first = self.apply(DATABASES)
         grant = self.ask()
-        self.assertEqual((grant.state, grant.automatic, grant.policy, grant.policy_version, grant.rule), (ACTIVE, True, "databases", first, "read"))
+        self.assertEqual(
+            (grant.state, grant.automatic, grant.policy, grant.policy_version, grant.rule),
+            (ACTIVE, True, "databases", first, "read"),
+        )
         second = self.apply(DATABASES.replace("1h", "2h"))
         again = self.ask(resource="db/prod/customers")
-        self.assertEqual((again.policy_version, self.cluster.grants("operator", "Get", grant_id=grant.id).grant.policy_version), (second, first))
+        self.assertEqual(
+            (again.policy_version, self.cluster.grants("operator", "Get", grant_id=grant.id).grant.policy_version),
+            (second, first),
+        )
         self.assertGreater(second, first)
         shown = json.loads(self.lapse("get", again.id, "--output", "json").stdout)["grant"]
         self.assertEqual((shown["policy"], shown["policy_version"], shown["rule"]), ("databases", second, "read"))
@@ -158,10 +186,22 @@ class Policies(unittest.TestCase):
     def test_each_unmet_requirement_is_rejected_with_a_remedy(self):
         requirements = {  # Each requirement of a rule maps to: a request that violates it, the expected error, a request that meets it.
             "max_duration: 1h": ({"duration_ms": 3_600_001}, ["1h"], {}),
-            "max_duration: 1h\n    ticket: {required: true, pattern: 'INC-[0-9]+'}": ({"ticket": "INC-x"}, ["ticket", "INC-[0-9]+"], {"ticket": "INC-12"}),
-            "max_duration: 1h\n    justification: {min_length: 30}": ({}, ["justification", "30"], {"justification": "look at order 4711, which was lost"}),
+            "max_duration: 1h\n    ticket: {required: true, pattern: 'INC-[0-9]+'}": (
+                {"ticket": "INC-x"},
+                ["ticket", "INC-[0-9]+"],
+                {"ticket": "INC-12"},
+            ),
+            "max_duration: 1h\n    justification: {min_length: 30}": (
+                {},
+                ["justification", "30"],
+                {"justification": "look at order 4711, which was lost"},
+            ),
             "max_duration: 1h\n    binding: [network]": ({}, ["network"], {"binding": {"networks": ["10.0.0.0/8"]}}),
-            "max_duration: 1h\n    binding: [spiffe_id]": ({"binding": {"spiffe_id": principal("dev2")}}, ["SPIFFE", "another's"], {"binding": {"spiffe_id": principal("dev1")}}),
+            "max_duration: 1h\n    binding: [spiffe_id]": (
+                {"binding": {"spiffe_id": principal("dev2")}},
+                ["SPIFFE", "another's"],
+                {"binding": {"spiffe_id": principal("dev1")}},
+            ),
             "max_duration: 1h\n    max_uses: 3": ({"max_uses": 4}, ["3"], {"max_uses": 3}),
             "max_duration: 1h\n    break_glass: true\n    review: {within: 1h}": ({}, ["no rule"], None),
         }
@@ -177,11 +217,23 @@ class Policies(unittest.TestCase):
 
     def test_requester_and_resource_must_match_and_deny_rules_win(self):
         self.apply(DATABASES)
-        others = [{"resource": "db/stage/x"}, {"resource": "db/*"}, {"actions": ["read", "write"]}, {"subject": principal("dev2")}]
+        others = [
+            {"resource": "db/stage/x"},
+            {"resource": "db/*"},
+            {"actions": ["read", "write"]},
+            {"subject": principal("dev2")},
+        ]
         for fields in others:
             with refused(self, grpc.StatusCode.PERMISSION_DENIED, "no rule"):
                 self.ask(**fields)
-        self.lapse("policy", "apply", self.write("deny.yaml", "policy: no\npriority: 9\nrules:\n  - {name: never, deny: true, requesters: [user:dev2], resources: [db/prod/payments/*]}\n"))
+        self.lapse(
+            "policy",
+            "apply",
+            self.write(
+                "deny.yaml",
+                "policy: no\npriority: 9\nrules:\n  - {name: never, deny: true, requesters: [user:dev2], resources: [db/prod/payments/*]}\n",
+            ),
+        )
         self.assertEqual(self.ask(user="dev2").state, ACTIVE)
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "no", "never"):
             self.ask(user="dev2", resource="db/prod/payments/cards")
@@ -203,14 +255,19 @@ class Policies(unittest.TestCase):
         self.assertIn("databases: new", self.lapse("policy", "diff", self.write("p.yaml", DATABASES)).stdout)
         kept, affected, pending = self.two_grants()
         output = self.lapse("policy", "diff", self.write("changed.yaml", self.CHANGED)).stdout
-        for line in ("databases: compared with version", "  rule read\n-     resources: [db/prod/*]\n+     resources: [db/prod/orders]\n",
-                     "3 live grants and requests under it, 2 that it would not allow:"):
+        for line in (
+            "databases: compared with version",
+            "  rule read\n-     resources: [db/prod/*]\n+     resources: [db/prod/orders]\n",
+            "3 live grants and requests under it, 2 that it would not allow:",
+        ):
             self.assertIn(line, output)
         self.assertRegex(output, rf"{affected.id} +ACTIVE .*stays active until its deadline")
         self.assertRegex(output, rf"{pending.id} +PENDING .*can still be approved")
         self.assertNotIn(kept.id, output)
         ending = self.json("policy", "diff", self.write("ending.yaml", "on_change: end\n" + self.CHANGED))[0]
-        self.assertEqual({(a["grant"]["id"], a["fate"]) for a in ending["affected"]}, {(affected.id, "ENDS"), (pending.id, "ENDS")})
+        self.assertEqual(
+            {(a["grant"]["id"], a["fate"]) for a in ending["affected"]}, {(affected.id, "ENDS"), (pending.id, "ENDS")}
+        )
         self.assertEqual((ending["grants"], ending["changed"]), (3, True))
         self.assertEqual(self.state(affected), ACTIVE)
 
@@ -219,7 +276,10 @@ class Policies(unittest.TestCase):
         self.apply(self.CHANGED)
         self.assertEqual([self.state(g) for g in (kept, affected, pending)], [ACTIVE, ACTIVE, PENDING])
         self.apply("on_change: end\n" + self.CHANGED)
-        eventually("the disallowed grants are revoked or cancelled", lambda: [self.state(g) for g in (affected, pending)] == [REVOKED, CANCELLED])
+        eventually(
+            "the disallowed grants are revoked or cancelled",
+            lambda: [self.state(g) for g in (affected, pending)] == [REVOKED, CANCELLED],
+        )
         self.assertEqual(self.state(kept), ACTIVE)
         ended = self.cluster.grants("operator", "Get", grant_id=affected.id).grant
         self.assertEqual((ended.ended_by, "policy" in ended.reason), (principal("operator"), True))
@@ -240,9 +300,14 @@ tests:
   - {{name: reads, expect: automatic, rule: databases/read}}
   - {{name: too long, request: {{duration: 2h}}, expect: {verdict}}}
 """
-        file, policy = self.write("t.yaml", tests.format(who=principal("dev1"), verdict="deny")), self.write("p.yaml", DATABASES)
+        file, policy = self.write("t.yaml", tests.format(who=principal("dev1"), verdict="deny")), self.write(
+            "p.yaml", DATABASES
+        )
         self.assertEqual(self.lapse("policy", "test", file, policy).stdout, "2 passed, 0 failed\n")
-        self.assertEqual([(t["test"], t["passed"]) for t in self.json("policy", "test", file, policy)], [("reads", True), ("too long", True)])
+        self.assertEqual(
+            [(t["test"], t["passed"]) for t in self.json("policy", "test", file, policy)],
+            [("reads", True), ("too long", True)],
+        )
         red = self.write("red.yaml", tests.format(who=principal("dev1"), verdict="allow"))
         output = self.lapse("policy", "test", red, policy, code=1).stdout
         self.assertIn("red.yaml:4: FAILED: too long: should be allowed, but is refused: ", output)
@@ -252,25 +317,41 @@ tests:
         refusal = re.search(r"but is refused: (.*)", output).group(1)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, refusal):
             self.ask(actions=["read"], duration_ms=7_200_000)
-        self.assertIn("t.yaml:1:", self.lapse("policy", "test", self.write("t.yaml", "test: []\n"), policy, code=1).stderr)
+        self.assertIn(
+            "t.yaml:1:", self.lapse("policy", "test", self.write("t.yaml", "test: []\n"), policy, code=1).stderr
+        )
 
 
 class Starter(unittest.TestCase):
     def test_new_cluster_is_restrictive_and_a_missing_policy_causes_a_warning(self):
         cluster = self.enterContext(Cluster(starter=True))
         first, reported = cluster.nodes[0], "no policy is in force"
-        self.assertRegex(cluster.said("auditor", "policy", "list"), r"starter +2 .*at cluster creation +user:operator +lapsed init")
+        self.assertRegex(
+            cluster.said("auditor", "policy", "list"), r"starter +2 .*at cluster creation +user:operator +lapsed init"
+        )
         self.assertIn("starter", cluster.said("auditor", "audit", "query", "--type", "POLICY_APPLIED"))
-        eventually("all nodes have the same state", lambda: len({(status.revision, status.digest) for status in map(cluster.status, cluster.nodes)}) == 1)
+        eventually(
+            "all nodes have the same state",
+            lambda: len({(status.revision, status.digest) for status in map(cluster.status, cluster.nodes)}) == 1,
+        )
         self.assertEqual([*cluster.status(first).warnings], [])
 
         def wide():
             return cluster.request_active(resource="*", duration_ms=30 * 86_400_000)
+
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "lapse policy show starter"):
             wide()
         cluster.lapse("operator", "cluster", "roles", "set", "user:oncall", "approver", "requester")
         cluster.lapse("operator", "cluster", "roles", "set", "user:dev2", "approver", "--yes")
-        own = cluster.grants("oncall", "Request", subject=principal("oncall"), resource="db/a", actions=["read"], justification="my own", duration_ms=60_000).grant
+        own = cluster.grants(
+            "oncall",
+            "Request",
+            subject=principal("oncall"),
+            resource="db/a",
+            actions=["read"],
+            justification="my own",
+            duration_ms=60_000,
+        ).grant
         self.assertEqual(own.state, PENDING)
         cluster.lapse("oncall", "approve", own.id, code=2)
         self.assertIn("bound", cluster.said("dev1", "token", cluster.request_active().id, code=5))
@@ -282,15 +363,23 @@ class Starter(unittest.TestCase):
         cluster.lapse("operator", "policy", "remove", "starter", "--last")
         first.start()
         cluster.wait_ready()
-        eventually("the log and the metric report the missing policy", lambda: reported in first.log() and first.metric("lapse_no_policy") == 1)
+        eventually(
+            "the log and the metric report the missing policy",
+            lambda: reported in first.log() and first.metric("lapse_no_policy") == 1,
+        )
         old = wide()
         self.assertNotIn(reported, cluster.lapse("dev1", "cluster", "status").stderr)
-        command = re.search(rf"WARNING: {reported}.*: (lapse .*)", cluster.lapse("operator", "cluster", "status").stderr)[1]
+        command = re.search(
+            rf"WARNING: {reported}.*: (lapse .*)", cluster.lapse("operator", "cluster", "status").stderr
+        )[1]
         run("bash", "-c", command, env=cluster.environment("operator"), cwd=cluster.dir)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "no wildcard"):
             wide()
         self.assertEqual(cluster.grants("dev1", "Get", grant_id=old.id).grant.state, ACTIVE)
-        eventually("the warning is cleared", lambda: first.metric("lapse_no_policy") == 0 and not cluster.status(first).warnings)
+        eventually(
+            "the warning is cleared",
+            lambda: first.metric("lapse_no_policy") == 0 and not cluster.status(first).warnings,
+        )
 
 
 if __name__ == "__main__":

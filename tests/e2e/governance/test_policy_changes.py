@@ -36,11 +36,21 @@ class PolicyTest(unittest.TestCase):
         return self.cluster.lapse(user, "policy", "apply", path, code=code).stderr
 
     def request(self, user, resource, action="read", subject=None):
-        return self.cluster.grants(user, "Request", subject=subject or principal(user), resource=resource, actions=[action],
-                                   justification="a test", duration_ms=1_800_000).grant.id
+        return self.cluster.grants(
+            user,
+            "Request",
+            subject=subject or principal(user),
+            resource=resource,
+            actions=[action],
+            justification="a test",
+            duration_ms=1_800_000,
+        ).grant.id
 
     def states(self, *grants):
-        return [json.loads(self.cluster.said("operator", "get", grant, "--output", "json"))["grant"]["state"] for grant in grants]
+        return [
+            json.loads(self.cluster.said("operator", "get", grant, "--output", "json"))["grant"]["state"]
+            for grant in grants
+        ]
 
 
 class Losses(PolicyTest):
@@ -51,24 +61,50 @@ class Losses(PolicyTest):
 
     def test_each_command_reports_that_a_new_rule_displaces_the_starter_policy(self):
         path = self.write("billing", rule("jobs", "user:dev2", "db/billing"))
-        for command in ("policy", "diff", path), ("diff", path), ("policy", "apply", path, "--dry-run"), ("policy", "apply", path):
+        for command in (
+            ("policy", "diff", path),
+            ("diff", path),
+            ("policy", "apply", path, "--dry-run"),
+            ("policy", "apply", path),
+        ):
             done = self.cluster.lapse("operator", *command)
-            self.assertRegex(done.stdout + done.stderr, r"any principal: any action on db/billing \(was allowed by starter/.*billing/jobs")
+            self.assertRegex(
+                done.stdout + done.stderr,
+                r"any principal: any action on db/billing \(was allowed by starter/.*billing/jobs",
+            )
         self.assertNotIn(LOSSES, self.apply(path))
-        self.assertEqual(self.losses(self.write("open", rule("all", "*", "web/*"))), [], "every requester keeps the right")
+        self.assertEqual(
+            self.losses(self.write("open", rule("all", "*", "web/*"))), [], "every requester keeps the right"
+        )
 
     def test_narrowed_denied_and_removed_rules_are_reported(self):
         self.cluster.lapse("operator", "cluster", "roles", "set", "group:dba", "requester", "--yes")
-        path = self.write("data", rule("use", "user:dev* group:dba", "db/*", actions=["read", "write"]), rule("logs", "user:dev1", "log/*"))
+        path = self.write(
+            "data",
+            rule("use", "user:dev* group:dba", "db/*", actions=["read", "write"]),
+            rule("logs", "user:dev1", "log/*"),
+        )
         self.apply(path)
-        narrowed = self.write("data", rule("use", "user:dev* group:dba", "db/*", actions=["read"]), rule("renamed", "user:dev*", "log/*"))
-        self.assertEqual(self.losses(narrowed), [f"{who}: write on db/* (was allowed by data/use)" for who in ("user:dev*", "group:dba")])
+        narrowed = self.write(
+            "data", rule("use", "user:dev* group:dba", "db/*", actions=["read"]), rule("renamed", "user:dev*", "log/*")
+        )
+        self.assertEqual(
+            self.losses(narrowed),
+            [f"{who}: write on db/* (was allowed by data/use)" for who in ("user:dev*", "group:dba")],
+        )
         denying = self.write("stop", rule("pay", "user:dev2", "db/pay/*", actions=["write", "drop"], deny=True))
-        self.assertEqual(self.losses(denying), [f"{who}: write on db/pay/* (was allowed by data/use; stop/pay denies it)"
-                                                for who in ("user:dev2", "user:dev2 in group:dba")])
+        self.assertEqual(
+            self.losses(denying),
+            [
+                f"{who}: write on db/pay/* (was allowed by data/use; stop/pay denies it)"
+                for who in ("user:dev2", "user:dev2 in group:dba")
+            ],
+        )
         self.cluster.lapse("operator", "policy", "remove", "starter")
         self.apply(self.write("web", rule("all", "*", "web/*")))
-        self.assertIn("user:dev1: any action on log/*", self.cluster.lapse("operator", "policy", "remove", "data").stderr)
+        self.assertIn(
+            "user:dev1: any action on log/*", self.cluster.lapse("operator", "policy", "remove", "data").stderr
+        )
 
 
 class Approvals(PolicyTest):
@@ -79,7 +115,14 @@ class Approvals(PolicyTest):
         cluster.lapse("operator", "cluster", "roles", "set", "user:dev1", "requester", "approver")
         role = self.request("dev1", "lapse/roles/operator", "use")
         cluster.lapse("oncall", "approve", role)
-        self.apply(self.write("own", rule("one", "user:dev2", "db/*"), rule("two", "user:dev2", "host/*", approval={"steps": [{"count": 2}]})), "dev1")
+        self.apply(
+            self.write(
+                "own",
+                rule("one", "user:dev2", "db/*"),
+                rule("two", "user:dev2", "host/*", approval={"steps": [{"count": 2}]}),
+            ),
+            "dev1",
+        )
         single, double, usual = (self.request("dev2", resource) for resource in ("db/a", "host/a", "web/a"))
 
         self.assertIn("not a standing operator", cluster.said("dev1", "approve", single, code=2))
@@ -103,9 +146,13 @@ class Approvals(PolicyTest):
         cluster.lapse("operator", "cluster", "roles", "set", "user:dev1", "requester", "approver")
         cluster.lapse("operator", "cluster", "roles", "set", "user:operator", "operator", "approver")
         cluster.lapse("oncall", "approve", self.request("dev1", "lapse/roles/operator", "use"))
-        stricter = {"shorter": {"max_duration": "1m"}, "twice": {"approval": {"steps": [{"count": 2}]}},
-                    "named": {"approval": {"steps": [{"approvers": ["user:oncall"]}]}}, "eligible": {"eligibility": "required"},
-                    "tokenless": {"token": "forbidden"}}
+        stricter = {
+            "shorter": {"max_duration": "1m"},
+            "twice": {"approval": {"steps": [{"count": 2}]}},
+            "named": {"approval": {"steps": [{"approvers": ["user:oncall"]}]}},
+            "eligible": {"eligibility": "required"},
+            "tokenless": {"token": "forbidden"},
+        }
         self.apply(self.write("own", *map(job_rule, [*stricter, "dropped"])), "dev1")
         grants = {name: self.request("dev2", f"{name}/a", subject=job) for name in [*stricter, "dropped"]}
 
@@ -135,12 +182,28 @@ class Approvals(PolicyTest):
         self.cluster.lapse("oncall", "approve", self.request("dev1", "lapse/roles/operator", "use"))
         self.apply(self.write("usual", rule("web", "user:dev2", "web/*")))
         self.cluster.lapse("operator", "policy", "remove", "roles")
-        self.assertIn("remove the last policy", self.cluster.said("dev1", "policy", "remove", "usual", "--last", code=2))
+        self.assertIn(
+            "remove the last policy", self.cluster.said("dev1", "policy", "remove", "usual", "--last", code=2)
+        )
 
     def test_a_temporary_operator_cannot_make_a_workload_eligible(self):
         def put(user, name, member, code=0):
-            return self.cluster.said(user, "eligibility", "put", name, "--member", member, "--resource", "db/*", "--expires", "+30d",
-                                     "--reason", "a test", "--yes", code=code)
+            return self.cluster.said(
+                user,
+                "eligibility",
+                "put",
+                name,
+                "--member",
+                member,
+                "--resource",
+                "db/*",
+                "--expires",
+                "+30d",
+                "--reason",
+                "a test",
+                "--yes",
+                code=code,
+            )
 
         self.apply(self.write("roles", rule("operators", "user:dev1", "lapse/roles/operator")))
         self.cluster.lapse("oncall", "approve", self.request("dev1", "lapse/roles/operator", "use"))
@@ -148,22 +211,35 @@ class Approvals(PolicyTest):
             self.assertIn("eligibility that may apply to a workload", put("dev1", "own", member, code=2))
         put("dev1", "person", "user:dev2")
         put("operator", "job", f"spiffe://{DOMAIN}/job/own")
-        self.assertIn("eligibility that may apply to a workload",
-                      self.cluster.said("dev1", "eligibility", "certify", "job", "--expires", "+90d", "--reason", "a test", code=2))
+        self.assertIn(
+            "eligibility that may apply to a workload",
+            self.cluster.said(
+                "dev1", "eligibility", "certify", "job", "--expires", "+90d", "--reason", "a test", code=2
+            ),
+        )
         self.cluster.lapse("dev1", "eligibility", "remove", "job", "--reason", "a test")
 
     def test_a_trailing_dot_does_not_make_another_person(self):
         self.apply(self.write("desk", rule("for-others", "user:dev1", "db/*", subjects=["*"])))
         self.cluster.lapse("operator", "cluster", "roles", "set", "user:dev2", "approver")
-        for name in f"user:oncall@{DOMAIN}.", f"oncall@{DOMAIN.upper()}..", f"spiffe://{DOMAIN}./user/oncall", "user:oncall@":
+        for name in (
+            f"user:oncall@{DOMAIN}.",
+            f"oncall@{DOMAIN.upper()}..",
+            f"spiffe://{DOMAIN}./user/oncall",
+            "user:oncall@",
+        ):
             self.cluster.lapse("oncall", "approve", self.request("dev1", "db/a", subject=name), code=2)
 
 
 class Revocations(PolicyTest):
     def version(self, resource):
         automatic = {"automatic": True}
-        return self.write("work", rule("own", "user:dev*", resource, approval=automatic),
-                          rule("jobs", "user:dev*", resource, subjects=[f"spiffe://{DOMAIN}/job/*"], approval=automatic), on_change="end")
+        return self.write(
+            "work",
+            rule("own", "user:dev*", resource, approval=automatic),
+            rule("jobs", "user:dev*", resource, subjects=[f"spiffe://{DOMAIN}/job/*"], approval=automatic),
+            on_change="end",
+        )
 
     def request_for_jobs(self, n):
         return [self.request("dev1", "db/a", subject=f"spiffe://{DOMAIN}/job/{i}") for i in range(n)]
@@ -184,7 +260,10 @@ class Revocations(PolicyTest):
         self.apply(self.version("db/*"))
         for user in "dev1", "dev2":
             self.request(user, "db/a")
-        self.assertIn("policy:work", self.cluster.said("operator", "apply", self.version("web/*"), "--reason", "a test", code=INCOMPLETE))
+        self.assertIn(
+            "policy:work",
+            self.cluster.said("operator", "apply", self.version("web/*"), "--reason", "a test", code=INCOMPLETE),
+        )
 
     def test_a_revocation_in_the_background_has_the_exit_code_of_its_outcome(self):
         self.apply(self.version("db/*"))
@@ -202,13 +281,20 @@ class Shadowing(unittest.TestCase):
         (directory / "p.yaml").write_text(json.dumps({"policy": "p", "rules": rules}))
         request = {"requester": "user:other", "resource": "web/a", "actions": ["read"], "duration": "1m"}
         (directory / "t.yaml").write_text(json.dumps({"tests": [{"name": "t", "request": request, "expect": "deny"}]}))
-        return harness.run(harness.LAPSE, "policy", "test", directory / "t.yaml", directory / "p.yaml", check=False).stderr
+        return harness.run(
+            harness.LAPSE, "policy", "test", directory / "t.yaml", directory / "p.yaml", check=False
+        ).stderr
 
     def test_a_rule_is_unreachable_only_if_the_earlier_rule_is_no_stricter(self):
         role = {"resources": ["lapse/roles/operator"]}
-        for strict, lenient in (({"login": {"within": "5m"}}, {}), ({"login": {"within": "5m"}}, {"login": {"within": "1h"}}),
-                                ({"login": {"by": ["phr"]}}, {}), ({"login": {"by": ["phr"]}}, {"login": {"by": ["phr", "pwd"]}}),
-                                (role, role | {"max_duration": "8h"}), ({"deny": True, "subjects": ["user:dev*"]}, {"deny": True})):
+        for strict, lenient in (
+            ({"login": {"within": "5m"}}, {}),
+            ({"login": {"within": "5m"}}, {"login": {"within": "1h"}}),
+            ({"login": {"by": ["phr"]}}, {}),
+            ({"login": {"by": ["phr"]}}, {"login": {"by": ["phr", "pwd"]}}),
+            (role, role | {"max_duration": "8h"}),
+            ({"deny": True, "subjects": ["user:dev*"]}, {"deny": True}),
+        ):
             with self.subTest(strict=strict, lenient=lenient):
                 self.assertEqual(self.check(strict, lenient), "")
                 self.assertIn("rule second: name: this rule", self.check(lenient, lenient))

@@ -15,7 +15,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import Cluster, grpc, messages, principal
 
 DEV1, DEV2 = principal("dev1"), principal("dev2")
-MANY = int(os.environ.get("LAPSE_PROVENANCE_GRANTS", "3000"))  # The default is more grants than a bulk revocation processes in one step.
+MANY = int(
+    os.environ.get("LAPSE_PROVENANCE_GRANTS", "3000")
+)  # The default is more grants than a bulk revocation processes in one step.
 
 
 class Provenance(unittest.TestCase):
@@ -34,18 +36,25 @@ class Provenance(unittest.TestCase):
         return name.rsplit("_", 1)[-1]
 
     def is_allowed(self):
-        ask = messages("grants").CheckRequest(subject=DEV1, resource="db/prod/orders", action="read", spiffe_id="spiffe://example.org/ci/deploy")
+        ask = messages("grants").CheckRequest(
+            subject=DEV1, resource="db/prod/orders", action="read", spiffe_id="spiffe://example.org/ci/deploy"
+        )
         return self.cluster.stub("oncall", "Grants").Check(ask, timeout=30).allowed
 
     def revoke(self, *flags):
-        return json.loads(self.cluster.lapse("operator", "revoke", *flags, "--reason", "key leaked", "--output", "json").stdout)
+        return json.loads(
+            self.cluster.lapse("operator", "revoke", *flags, "--reason", "key leaked", "--output", "json").stdout
+        )
 
     def test_each_filter_revokes_its_grants_and_keeps_access_from_other_grants(self):
         cluster = self.cluster
         parent = cluster.request_active(resource="db/*", subject=DEV2)
         ways = [
             (("--ticket", "INC-1"), {"ticket": "INC-1"}),
-            (("--binding", "spiffe://example.org/ci/deploy"), {"binding": {"spiffe_id": "spiffe://example.org/ci/deploy"}}),
+            (
+                ("--binding", "spiffe://example.org/ci/deploy"),
+                {"binding": {"spiffe_id": "spiffe://example.org/ci/deploy"}},
+            ),
             (("--label", "team=blue"), {"labels": [{"key": "team", "value": "blue"}]}),
             (("--parent", parent.id), {"parent": parent.id}),
         ]
@@ -78,9 +87,19 @@ class Provenance(unittest.TestCase):
         cluster = self.cluster
         before = cluster.grants("oncall", "List").revision
         mine = cluster.request_active()
-        cluster.grants("dev2", "Request", subject=DEV2, resource="db/prod/orders", actions=["read"], justification="look", duration_ms=60_000)
+        cluster.grants(
+            "dev2",
+            "Request",
+            subject=DEV2,
+            resource="db/prod/orders",
+            actions=["read"],
+            justification="look",
+            duration_ms=60_000,
+        )
         epoch = cluster.grants("oncall", "List").epoch
-        reported = cluster.lapse("oncall", "watch", "--person", "user:dev1", "--from", f"{epoch}/{before}", "--limit", "3", "--output", "id").stdout
+        reported = cluster.lapse(
+            "oncall", "watch", "--person", "user:dev1", "--from", f"{epoch}/{before}", "--limit", "3", "--output", "id"
+        ).stdout
         self.assertEqual(reported.split(), [mine.id] * 3)
 
     def test_invalid_usage_is_explained(self):
@@ -100,10 +119,19 @@ class Provenance(unittest.TestCase):
         ids, lock = [], threading.Lock()
 
         def work(part):
-            asks, says = (self.cluster.stub(user, "Grants", self.cluster.nodes[part % 3]) for user in ("dev1", "oncall"))
+            asks, says = (
+                self.cluster.stub(user, "Grants", self.cluster.nodes[part % 3]) for user in ("dev1", "oncall")
+            )
             for i in range(part, n, 8):
-                request = m.RequestRequest(request_id=f"{time.monotonic_ns()}-{i}", subject=DEV1, resource=f"web/{i}", actions=["read"],
-                                           justification="load", duration_ms=3_600_000, **fields)
+                request = m.RequestRequest(
+                    request_id=f"{time.monotonic_ns()}-{i}",
+                    subject=DEV1,
+                    resource=f"web/{i}",
+                    actions=["read"],
+                    justification="load",
+                    duration_ms=3_600_000,
+                    **fields,
+                )
                 grant = asks.Request(request, timeout=60).grant
                 says.Approve(m.DecisionRequest(request_id=f"a-{grant.id}", grant_id=grant.id), timeout=60)
                 with lock:
@@ -127,7 +155,16 @@ class Provenance(unittest.TestCase):
             while not stop.is_set():
                 begin = time.monotonic()
                 try:
-                    cluster.grants("dev2", "Request", leader, subject=DEV2, resource="app/x", actions=["read"], justification="meanwhile", duration_ms=1000)
+                    cluster.grants(
+                        "dev2",
+                        "Request",
+                        leader,
+                        subject=DEV2,
+                        resource="app/x",
+                        actions=["read"],
+                        justification="meanwhile",
+                        duration_ms=1000,
+                    )
                 except grpc.RpcError as error:
                     failed.append(error)
                 took.append(time.monotonic() - begin)
@@ -138,11 +175,19 @@ class Provenance(unittest.TestCase):
         stop.set()
         writer.join()
         self.assertEqual(int(done["barrier"]["grants"]), MANY)
-        self.assertEqual(cluster.lapse("operator", "list", "--label", "wave=1", "--state", "ACTIVE", "--output", "id").stdout, "")
+        self.assertEqual(
+            cluster.lapse("operator", "list", "--label", "wave=1", "--state", "ACTIVE", "--output", "id").stdout, ""
+        )
         self.assertEqual(failed, [])
-        self.assertEqual((cluster.leader().id, cluster.status(cluster.leader()).term), (leader.id, term), "the leader must not change")
+        self.assertEqual(
+            (cluster.leader().id, cluster.status(cluster.leader()).term),
+            (leader.id, term),
+            "the leader must not change",
+        )
         took.sort()
-        print(f"\n{MANY} revoked; {len(took)} writes meanwhile, median {took[len(took) // 2] * 1e3:.1f} ms, longest {took[-1] * 1e3:.1f} ms")
+        print(
+            f"\n{MANY} revoked; {len(took)} writes meanwhile, median {took[len(took) // 2] * 1e3:.1f} ms, longest {took[-1] * 1e3:.1f} ms"
+        )
         cluster.assert_one_history()
 
 

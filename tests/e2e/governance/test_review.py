@@ -29,12 +29,38 @@ class Review(unittest.TestCase):
         return [f for f in self.review(*flags) if f["finding"] == kind and what in (None, f["what"])]
 
     def put(self, name, member, resource, expires):
-        self.lapse("operator", "eligibility", "put", name, "--member", member, "--resource", resource, "--expires", expires, "--reason", "on call")
+        self.lapse(
+            "operator",
+            "eligibility",
+            "put",
+            name,
+            "--member",
+            member,
+            "--resource",
+            resource,
+            "--expires",
+            expires,
+            "--reason",
+            "on call",
+        )
         self.addCleanup(self.lapse, "operator", "eligibility", "remove", name)
 
     def active(self, resource, duration="10m", *flags):
-        grant = self.lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", duration,
-                           "--reason", "look at order 4711", "--output", "id", *flags).strip()
+        grant = self.lapse(
+            "dev1",
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "read",
+            "--duration",
+            duration,
+            "--reason",
+            "look at order 4711",
+            "--output",
+            "id",
+            *flags,
+        ).strip()
         self.lapse("oncall", "approve", grant)
         return grant
 
@@ -47,7 +73,11 @@ class Review(unittest.TestCase):
         self.assertEqual(self.found("DORMANT", "--dormant", "30d"), [])
         self.assertEqual([f["eligibility"] for f in self.found("ENDS_SOON")], ["ending"])
         broad = [f for f in self.found("BROAD") if f["eligibility"]]
-        self.assertEqual([(f["eligibility"], f["what"]) for f in broad], [("everything", "db/*")] * 2, "both the member and the resource must be reported as broad")
+        self.assertEqual(
+            [(f["eligibility"], f["what"]) for f in broad],
+            [("everything", "db/*")] * 2,
+            "both the member and the resource must be reported as broad",
+        )
 
     def test_grants_renewed_back_to_back_are_found_in_the_audit_log(self):
         for _ in range(3):
@@ -59,9 +89,14 @@ class Review(unittest.TestCase):
 
     def test_standing_long_broad_and_ticketless_grants_are_found(self):
         self.active("web/*", "20h")
-        standing = eventually("the grant has covered most of the last second", lambda: self.found("STANDING", "--since", "1s", what="web/*"))
+        standing = eventually(
+            "the grant has covered most of the last second",
+            lambda: self.found("STANDING", "--since", "1s", what="web/*"),
+        )
         self.assertGreater(standing[0]["number"], 50)
-        self.assertEqual(self.found("STANDING", what="web/*"), [], "the grant covers only a small part of the last 30 days")
+        self.assertEqual(
+            self.found("STANDING", what="web/*"), [], "the grant covers only a small part of the last 30 days"
+        )
         self.assertEqual(len(self.found("LONG", what="web/*")), 1)
         self.assertEqual(self.found("LONG", "--longer-than", "20h", what="web/*"), [])
         self.assertEqual([f["number"] for f in self.found("BROAD", what="web/*")], [1])

@@ -31,8 +31,21 @@ class Tokens(unittest.TestCase):
         return self.cluster.said(user, *args, **how)
 
     def active(self, *flags, resource="db/prod/orders", duration="10m"):
-        grant = self.lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", duration,
-                           "--reason", "look at order 4711", "--output", "id", *flags).strip()
+        grant = self.lapse(
+            "dev1",
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "read",
+            "--duration",
+            duration,
+            "--reason",
+            "look at order 4711",
+            "--output",
+            "id",
+            *flags,
+        ).strip()
         self.lapse("oncall", "approve", grant)
         return grant
 
@@ -73,8 +86,20 @@ class Tokens(unittest.TestCase):
         self.assertIn("only its requester or subject", self.lapse("oncall", "token", grant, code=2))
         self.token(grant)
         self.assertIn("already has a token", self.lapse("dev1", "token", grant, code=5))
-        waiting = self.lapse("dev1", "request", "--resource", "db/prod/orders", "--action", "read", "--duration", "10m",
-                             "--reason", "x", "--output", "id").strip()
+        waiting = self.lapse(
+            "dev1",
+            "request",
+            "--resource",
+            "db/prod/orders",
+            "--action",
+            "read",
+            "--duration",
+            "10m",
+            "--reason",
+            "x",
+            "--output",
+            "id",
+        ).strip()
         self.assertIn("PENDING", self.lapse("dev1", "token", waiting, code=5))
         self.lapse("dev1", "token", "01J00000000000000000000000", code=3)
 
@@ -136,8 +161,27 @@ class Tokens(unittest.TestCase):
         grant = self.active()
         token = self.token(grant)
         certificate, key, ca = self.cluster.pki.files("proxy1")
-        done = subprocess.run([LAPSE, "check", "--token-file", "-", "db/prod/orders", "read", "--endpoints", self.cluster.nodes[0].endpoint, "--cert", certificate,
-                               "--key", key, "--ca", ca], input=token, capture_output=True, text=True)
+        done = subprocess.run(
+            [
+                LAPSE,
+                "check",
+                "--token-file",
+                "-",
+                "db/prod/orders",
+                "read",
+                "--endpoints",
+                self.cluster.nodes[0].endpoint,
+                "--cert",
+                certificate,
+                "--key",
+                key,
+                "--ca",
+                ca,
+            ],
+            input=token,
+            capture_output=True,
+            text=True,
+        )
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn(grant, done.stdout)
 
@@ -146,7 +190,9 @@ class Tokens(unittest.TestCase):
         self.assertIn("invalid token", self.check("", code=1))
         self.assertIn("cannot read", self.lapse("proxy1", "check", "--token-file", "/nowhere", "db/x", "read", code=1))
         self.assertIn("requires SUBJECT", self.lapse("proxy1", "check", "db/x", "read", code=64))
-        self.assertIn("unknown flag --token", self.lapse("proxy1", "check", "--token", "lps_x", "db/x", "read", code=64))
+        self.assertIn(
+            "unknown flag --token", self.lapse("proxy1", "check", "--token", "lps_x", "db/x", "read", code=64)
+        )
         shown = json.loads(self.lapse("dev1", "token", self.active(), "--output", "json"))
         self.assertTrue(re.match("lps_", shown["token"]) and shown["deadline_ms"] > 0)
 

@@ -17,7 +17,11 @@ server_path, proto_dir = sys.argv[1:]
 
 def generate(directory):
     """Generates the health and reflection messages from the project's .proto files."""
-    files = ["grpc/health/v1/health.proto", "grpc/reflection/v1/reflection.proto", "grpc/reflection/v1alpha/reflection.proto"]
+    files = [
+        "grpc/health/v1/health.proto",
+        "grpc/reflection/v1/reflection.proto",
+        "grpc/reflection/v1alpha/reflection.proto",
+    ]
     subprocess.run(["protoc", "-I", proto_dir, "--descriptor_set_out", f"{directory}/set", *files], check=True)
     from google.protobuf import descriptor_pool, message_factory
 
@@ -109,7 +113,9 @@ def check_health(channel, message, server):
 def check_reflection(channel, message, version):
     package = f"grpc.reflection.{version}"
     request, response = message(f"{package}.ServerReflectionRequest"), message(f"{package}.ServerReflectionResponse")
-    ask = channel.stream_stream(f"/{package}.ServerReflection/ServerReflectionInfo", request.SerializeToString, response.FromString)
+    ask = channel.stream_stream(
+        f"/{package}.ServerReflection/ServerReflectionInfo", request.SerializeToString, response.FromString
+    )
     questions = [
         request(list_services=""),
         request(file_containing_symbol="lapse.v1.Grants"),
@@ -119,7 +125,9 @@ def check_reflection(channel, message, version):
     services, symbol, file, nothing = ask(iter(questions))
     names = [service.name for service in services.list_services_response.service]
     assert "lapse.v1.Grants" in names and f"{package}.ServerReflection" in names, names
-    files = [descriptor_pb2.FileDescriptorProto.FromString(b) for b in symbol.file_descriptor_response.file_descriptor_proto]
+    files = [
+        descriptor_pb2.FileDescriptorProto.FromString(b) for b in symbol.file_descriptor_response.file_descriptor_proto
+    ]
     assert [f.name for f in files] == ["lapse/v1/grants.proto", "lapse/v1/grant.proto", "lapse/v1/objects.proto"]
     assert any(m.name == "Watch" and m.server_streaming for m in files[0].service[0].method)
     assert len(file.file_descriptor_response.file_descriptor_proto) == 2

@@ -22,7 +22,15 @@ class Clients(unittest.TestCase):
     def test_connect_protocol_client_makes_calls(self):
         program = shutil.copy(HERE / "connect.mjs", MODULES)  # Node.js resolves packages relative to the script.
         with Cluster(1) as cluster:
-            response = json.loads(run("node", program, BUILD / "proto" / "descriptors.binpb", f"https://{cluster.nodes[0].endpoint}", *cluster.pki.files("dev1")).stdout)
+            response = json.loads(
+                run(
+                    "node",
+                    program,
+                    BUILD / "proto" / "descriptors.binpb",
+                    f"https://{cluster.nodes[0].endpoint}",
+                    *cluster.pki.files("dev1"),
+                ).stdout
+            )
             self.assertEqual(cluster.grants("dev1", "Get", grant_id=response["id"]).grant.resource, "db/prod/orders")
             self.assertEqual(response["code"], 7, "PERMISSION_DENIED")
             self.assertIn("approvers cannot decide requests for themselves", response["message"])

@@ -59,8 +59,12 @@ class LoginCluster(Cluster):
     def apply_issuer(self, issuer, /, **more):
         """Applies the issuer document, with additional fields in JSON syntax. dev1 and dev2 already have certificates, so the operator links their
         accounts."""
-        document = {"issuer": "corp", "url": issuer.url, "client_id": issuer.client_id,
-                    "person": {"name": "preferred_username", "groups": "groups"}} | more
+        document = {
+            "issuer": "corp",
+            "url": issuer.url,
+            "client_id": issuer.client_id,
+            "person": {"name": "preferred_username", "groups": "groups"},
+        } | more
         file = self.dir / f"{document['issuer']}.yaml"
         file.write_text(json.dumps({key: value for key, value in document.items() if value is not None}))
         output = self.said("operator", "issuer", "apply", file)
@@ -79,11 +83,22 @@ class Person:
 
     def environment(self):
         kept = {key: value for key, value in os.environ.items() if not key.startswith("LAPSE_")}
-        return kept | self.machine | {"HOME": str(self.home), "XDG_CONFIG_HOME": str(self.home), "BROWSER": str(self.cluster.browser), "TZ": "UTC"}
+        return (
+            kept
+            | self.machine
+            | {
+                "HOME": str(self.home),
+                "XDG_CONFIG_HOME": str(self.home),
+                "BROWSER": str(self.cluster.browser),
+                "TZ": "UTC",
+            }
+        )
 
     def lapse(self, *args, code=0, **kwargs):
         done = run(LAPSE, *args, check=False, env=self.environment(), **kwargs)
-        assert code is None or done.returncode == code, f"lapse {' '.join(map(str, args))} exited {done.returncode}, not {code}:\n{done.stdout}{done.stderr}"
+        assert (
+            code is None or done.returncode == code
+        ), f"lapse {' '.join(map(str, args))} exited {done.returncode}, not {code}:\n{done.stdout}{done.stderr}"
         return done.stdout if code == 0 else done.stderr
 
     def log_in(self, *args, port=None, **kwargs):
@@ -91,7 +106,14 @@ class Person:
         port = port or self.cluster.login_ports[0]
         with alone():
             try:
-                return self.lapse("login", f"{self.cluster.login_host}:{port}", "--trust", self.cluster.pki.dir / "ca.pem", *args, **kwargs)
+                return self.lapse(
+                    "login",
+                    f"{self.cluster.login_host}:{port}",
+                    "--trust",
+                    self.cluster.pki.dir / "ca.pem",
+                    *args,
+                    **kwargs,
+                )
             except subprocess.TimeoutExpired as given_up:
                 return (given_up.stderr or b"").decode()
 

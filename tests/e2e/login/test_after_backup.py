@@ -28,10 +28,22 @@ class AfterBackup(unittest.TestCase):
         return dict(login.split() for login in self.said("operator", "logins", "--output", "id").splitlines())
 
     def restore(self, kept):
-        node, = self.cluster.nodes
+        (node,) = self.cluster.nodes
         node.kill()
         shutil.rmtree(node.dir)
-        run(LAPSED, "restore", "--from", kept, "--node-id", 1, "--address", f"127.0.0.1:{node.peer_port}", "--data-dir", node.dir, "--keep-grants")
+        run(
+            LAPSED,
+            "restore",
+            "--from",
+            kept,
+            "--node-id",
+            1,
+            "--address",
+            f"127.0.0.1:{node.peer_port}",
+            "--data-dir",
+            node.dir,
+            "--keep-grants",
+        )
         node.start()
         self.cluster.wait_ready()
 
@@ -39,27 +51,56 @@ class AfterBackup(unittest.TestCase):
         return self.cluster.grants("proxy1", "Check", resource=resource, action="read", **fields).allowed
 
     def roles(self):
-        return {each["member"]: each["roles"] for each in map(json.loads, self.said("operator", "cluster", "roles", "list", "--output", "json").splitlines())}
+        return {
+            each["member"]: each["roles"]
+            for each in map(
+                json.loads, self.said("operator", "cluster", "roles", "list", "--output", "json").splitlines()
+            )
+        }
 
     def terms(self):
         listed = self.said("operator", "cluster", "roles", "list", "--standing", "--output", "json")
-        return {each["member"]: (int(each["expires_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())}
+        return {
+            each["member"]: (int(each["expires_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())
+        }
 
     def test_access_removed_after_the_backup_is_removed_again(self):
-        cluster, lapse_output, kept, export = self.cluster, self.said, self.cluster.dir / "lapse.backup", self.cluster.dir / "export.jsonl"
+        cluster, lapse_output, kept, export = (
+            self.cluster,
+            self.said,
+            self.cluster.dir / "lapse.backup",
+            self.cluster.dir / "export.jsonl",
+        )
         cluster.apply_issuer(self.issuer)
         cluster.apply_issuer(self.issuer, issuer="partner")
         lapse_output("operator", "cluster", "roles", "set", principal("dev2"), "requester", "approver", "operator")
-        lapse_output("operator", "eligibility", "put", "orders", "--member", principal("dev2"), "--resource", "db/*", "--expires", "+30d", "--reason", "a test")
+        lapse_output(
+            "operator",
+            "eligibility",
+            "put",
+            "orders",
+            "--member",
+            principal("dev2"),
+            "--resource",
+            "db/*",
+            "--expires",
+            "+30d",
+            "--reason",
+            "a test",
+        )
         keys = self.log_in("dev6", "dev7", "dev8")
         for subject in keys:
             cluster.request_active(resource="db/orders", subject=subject)
-        used, _ = (cluster.request_active(resource=f"db/{name}", max_uses=uses) for name, uses in (("used", 2), ("stays", 0)))
+        used, _ = (
+            cluster.request_active(resource=f"db/{name}", max_uses=uses) for name, uses in (("used", 2), ("stays", 0))
+        )
         for target in ("subject", "user:dev6"), ("resource", "api/*"):
             lapse_output("operator", "lock", *target, "--reason", "permanent", "--yes")
         okta = cluster.sender(Okta, "directory")
         for member in "user:shorter", "user:longer", "user:over":
-            lapse_output("operator", "cluster", "roles", "set", member, "requester", "auditor", "--duration", "90d", "--yes")
+            lapse_output(
+                "operator", "cluster", "roles", "set", member, "requester", "auditor", "--duration", "90d", "--yes"
+            )
         cluster.lapse("operator", "cluster", "backup", kept)
 
         lapse_output("operator", "account", "add", "user:dev9", "corp", "sub-dev9", "--yes")
@@ -74,7 +115,9 @@ class AfterBackup(unittest.TestCase):
         lapse_output("operator", "cluster", "roles", "set", principal("dev2"), "requester")
         lapse_output("operator", "cluster", "roles", "set", principal("dev1"), "requester", "auditor")
         lapse_output("operator", "eligibility", "remove", "orders")
-        lapse_output("operator", "issuer", "remove", "partner", "--accounts", "--reason", "its provider was broken into")
+        lapse_output(
+            "operator", "issuer", "remove", "partner", "--accounts", "--reason", "its provider was broken into"
+        )
         cluster.grants("proxy1", "Use", grant_id=used.id)
         for member, time in ("user:shorter", "2d"), ("user:longer", "200d"), ("user:over", "1s"):
             lapse_output("operator", "cluster", "roles", "certify", member, "--duration", time, "--owner", "user:dev1")
@@ -84,16 +127,35 @@ class AfterBackup(unittest.TestCase):
         export.write_text(lapse_output("auditor", "audit", "export"))
 
         self.restore(kept)
-        reported = cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--export", export, "--accept-missing-changes").stderr
+        reported = cluster.lapse(
+            "operator", "cluster", "open", "--old-nodes-stopped", "--export", export, "--accept-missing-changes"
+        ).stderr
         locks = {line.split()[0]: line for line in lapse_output("operator", "locks").splitlines()[1:]}
-        self.assertEqual(set(locks), {"point:edge1", "resource:web/*", "resource:api/*", "subject:user:dev6", "subject:user:dev7", "subject:user:dev9"})
+        self.assertEqual(
+            set(locks),
+            {
+                "point:edge1",
+                "resource:web/*",
+                "resource:api/*",
+                "subject:user:dev6",
+                "subject:user:dev7",
+                "subject:user:dev9",
+            },
+        )
         self.assertIn("until it is lifted", locks["subject:user:dev6"])
         self.assertIn("UNLOCKED resource:api/*", reported)
-        self.assertEqual({subject: self.allows("db/orders", subject=subject, key_sha256=bytes.fromhex(key)) for subject, key in keys.items()},
-                         {"user:dev6": False, "user:dev7": False, "user:dev8": True})
+        self.assertEqual(
+            {
+                subject: self.allows("db/orders", subject=subject, key_sha256=bytes.fromhex(key))
+                for subject, key in keys.items()
+            },
+            {"user:dev6": False, "user:dev7": False, "user:dev8": True},
+        )
         self.assertEqual(self.roles()[principal("dev2")], ["requester"])
         self.assertEqual(self.roles()[principal("dev1")], ["requester"], "no role may be added")
-        self.assertEqual(self.roles()["user:operator"], ["operator"], "the operator must keep the role in order to open the cluster")
+        self.assertEqual(
+            self.roles()["user:operator"], ["operator"], "the operator must keep the role in order to open the cluster"
+        )
         self.assertEqual(self.terms()["user:shorter"], terms["user:shorter"])
         self.assertLess(self.terms()["user:longer"], terms["user:longer"], "no expiry may be extended")
         eventually("the expired role is removed", lambda: self.roles()["user:over"] == ["requester"])

@@ -18,7 +18,13 @@ from login_cluster import Issuer, LoginCluster  # Import this module first, beca
 from harness import LAPSE, ROOT, eventually, free_ports
 from proxies import Process, shipped, write_nginx
 
-REQUEST = {"subject": "user:dev1", "resource": "db/prod/orders", "actions": ["read"], "justification": "order 4711 hangs", "duration_ms": 600_000}
+REQUEST = {
+    "subject": "user:dev1",
+    "resource": "db/prod/orders",
+    "actions": ["read"],
+    "justification": "order 4711 hangs",
+    "duration_ms": 600_000,
+}
 
 
 class Browser:
@@ -28,11 +34,22 @@ class Browser:
         self.test, self.address, self.cookie = test, address, None
 
     def send(self, method, path, body=None, cookie=True, **headers):
-        connection = http.client.HTTPSConnection("localhost", self.test.https_port, timeout=180, context=self.test.tls, source_address=(self.address, 0))
-        headers = {"Origin": self.test.url, "Content-Type": "application/json", **{name.replace("_", "-"): value for name, value in headers.items()}}
+        connection = http.client.HTTPSConnection(
+            "localhost", self.test.https_port, timeout=180, context=self.test.tls, source_address=(self.address, 0)
+        )
+        headers = {
+            "Origin": self.test.url,
+            "Content-Type": "application/json",
+            **{name.replace("_", "-"): value for name, value in headers.items()},
+        }
         if cookie and self.cookie:
             headers["Cookie"] = self.cookie
-        connection.request(method, path, None if body is None else json.dumps(body), {k: v for k, v in headers.items() if v is not None})
+        connection.request(
+            method,
+            path,
+            None if body is None else json.dumps(body),
+            {k: v for k, v in headers.items() if v is not None},
+        )
         response = connection.getresponse()
         given = response.headers["Set-Cookie"]
         if given:
@@ -52,11 +69,15 @@ class Browser:
         """Follows the login until the issuer redirects the browser back, and returns the parameters of that redirect."""
         issuer = self.test.issuer
         issuer.people[person], issuer.person = {"preferred_username": person, "groups": list(groups)}, person
-        reported = eventually("the console returns the issuer's address", lambda: (response := self.ask("POST", "/console/login", {}))[0] == 200 and response[1])
+        reported = eventually(
+            "the console returns the issuer's address",
+            lambda: (response := self.ask("POST", "/console/login", {}))[0] == 200 and response[1],
+        )
 
         class Stay(urllib.request.HTTPRedirectHandler):
             def redirect_request(self, *args):
                 return None
+
         with self.test.assertRaises(urllib.error.HTTPError) as redirected:
             urllib.request.build_opener(Stay).open(reported["url"])
         with redirected.exception as redirect:
@@ -90,12 +111,27 @@ class SharedConsole(unittest.TestCase):
         cls.cluster.pki.issue("web", "web/console", ["localhost"])
         certificate, key, ca = cls.cluster.pki.files("web")
         cls.tls = ssl.create_default_context(cafile=ca)
-        site = shipped("dist/nginx/console.conf", {
-            "listen 443": f"listen 127.0.0.1:{cls.https_port}", "127.0.0.1:7405;": f"127.0.0.1:{cls.http_port};",
-            "/etc/nginx/console.pem": str(certificate), "/etc/nginx/console.key": str(key)})
+        site = shipped(
+            "dist/nginx/console.conf",
+            {
+                "listen 443": f"listen 127.0.0.1:{cls.https_port}",
+                "127.0.0.1:7405;": f"127.0.0.1:{cls.http_port};",
+                "/etc/nginx/console.pem": str(certificate),
+                "/etc/nginx/console.key": str(key),
+            },
+        )
         cls.cluster.dir.chmod(0o755)
-        cls.nginx = Process("nginx", cls.cluster.dir, "nginx", "-p", cls.cluster.dir, "-e", cls.cluster.dir / "nginx-error.log", "-c",
-                            write_nginx(cls.cluster.dir, site)).start()
+        cls.nginx = Process(
+            "nginx",
+            cls.cluster.dir,
+            "nginx",
+            "-p",
+            cls.cluster.dir,
+            "-e",
+            cls.cluster.dir / "nginx-error.log",
+            "-c",
+            write_nginx(cls.cluster.dir, site),
+        ).start()
         cls.addClassCleanup(cls.nginx.stop)
         eventually("nginx listens", cls.is_open)
         cls.files = cls.cluster.dir / "console-runtime"
@@ -111,8 +147,23 @@ class SharedConsole(unittest.TestCase):
     @classmethod
     def start_console(cls):
         cls.starts = getattr(cls, "starts", 0) + 1
-        console = Process(f"console{cls.starts}", cls.cluster.dir, "env", f"RUNTIME_DIRECTORY={cls.files}", LAPSE, "console", "--listen", f"127.0.0.1:{cls.http_port}",
-                          "--public", cls.url, "--login", f"127.0.0.1:{cls.cluster.login_ports[0]}", "--trust", cls.cluster.pki.dir / "ca.pem", *cls.console_flags).start()
+        console = Process(
+            f"console{cls.starts}",
+            cls.cluster.dir,
+            "env",
+            f"RUNTIME_DIRECTORY={cls.files}",
+            LAPSE,
+            "console",
+            "--listen",
+            f"127.0.0.1:{cls.http_port}",
+            "--public",
+            cls.url,
+            "--login",
+            f"127.0.0.1:{cls.cluster.login_ports[0]}",
+            "--trust",
+            cls.cluster.pki.dir / "ca.pem",
+            *cls.console_flags,
+        ).start()
         eventually("the console is ready", lambda: "the console is ready" in console.log())
         return console
 
@@ -120,7 +171,10 @@ class SharedConsole(unittest.TestCase):
 class Company(SharedConsole):
     lifetimes = {"certificate": "10s"}  # The certificate is renewed after five seconds.
     # Use the default of the systemd unit, so that the console must accept that value.
-    console_flags = ("--proxies", re.search("^Environment=CONSOLE_PROXIES=(.*)", (ROOT / "dist/lapse-console.service").read_text(), re.M)[1])
+    console_flags = (
+        "--proxies",
+        re.search("^Environment=CONSOLE_PROXIES=(.*)", (ROOT / "dist/lapse-console.service").read_text(), re.M)[1],
+    )
 
     def test_forwarded_address_is_ignored_unless_proxies_are_listed(self):
         dev = Browser(self).log_in("dev1")
@@ -131,7 +185,10 @@ class Company(SharedConsole):
 
     def test_each_user_acts_under_their_own_identity(self):
         dev, dba = Browser(self).log_in("dev1"), Browser(self).log_in("dba1", ["dba"])
-        info = eventually("the console returns the user's name", lambda: (reported := dev.ask("GET", "/console/info")[1]) and "name" in reported and reported)
+        info = eventually(
+            "the console returns the user's name",
+            lambda: (reported := dev.ask("GET", "/console/info")[1]) and "name" in reported and reported,
+        )
         self.assertEqual((info["name"], info["can_log_out"]), ("user:dev1", True))
         grant = dev.call("Grants/Request", **REQUEST)[1]["grant"]["id"]
         self.assertEqual(dev.call("Grants/Approve", grant_id=grant)[0], 403)
@@ -147,13 +204,19 @@ class Company(SharedConsole):
         victim, thief = Browser(self), Browser(self)
         brought = thief.begin("dev2")
         before = thief.cookie
-        self.assertEqual(victim.ask("POST", "/console/session", brought)[0], 401, "another user's login response must be rejected when it is sent as a link")
+        self.assertEqual(
+            victim.ask("POST", "/console/session", brought)[0],
+            401,
+            "another user's login response must be rejected when it is sent as a link",
+        )
         victim.begin("dev3")
         self.assertEqual(victim.ask("POST", "/console/session", brought)[0], 401)
         self.assertEqual(thief.ask("GET", "/console/info")[0], 401, "the browser must not be logged in yet")
         self.assertEqual(thief.ask("POST", "/console/session", brought), (200, {}))
         self.assertNotEqual(thief.cookie, before)
-        self.assertEqual(thief.ask("POST", "/console/session", brought)[0], 401, "the login response must work only once")
+        self.assertEqual(
+            thief.ask("POST", "/console/session", brought)[0], 401, "the login response must work only once"
+        )
         thief.cookie = before
         self.assertEqual(thief.ask("GET", "/console/info")[0], 401)
 
@@ -170,13 +233,21 @@ class Company(SharedConsole):
         self.assertEqual(dev.ask("GET", "/console/info")[0], 200, "starting another login must not end the session")
         for _ in range(8):
             dev.begin("dev5")
-        self.assertEqual(dev.ask("POST", "/console/session", left)[0], 401, "the oldest of many pending logins must be evicted")
+        self.assertEqual(
+            dev.ask("POST", "/console/session", left)[0], 401, "the oldest of many pending logins must be evicted"
+        )
         self.assertEqual(dev.ask("GET", "/console/info")[0], 200)
 
     def test_external_link_opens_the_page_and_a_cross_origin_request_is_rejected(self):
         dev = Browser(self).log_in("dev1")
-        for headers in ({"Origin": "https://evil.example"}, {"Origin": None, "Sec_Fetch_Site": "cross-site"}, {"Origin": None, "Sec_Fetch_Site": "same-site"},
-                        {"Origin": f"http://localhost:{self.http_port}"}, {"Host": "evil.example"}, {"Host": f"127.0.0.1:{self.http_port}"}):
+        for headers in (
+            {"Origin": "https://evil.example"},
+            {"Origin": None, "Sec_Fetch_Site": "cross-site"},
+            {"Origin": None, "Sec_Fetch_Site": "same-site"},
+            {"Origin": f"http://localhost:{self.http_port}"},
+            {"Host": "evil.example"},
+            {"Host": f"127.0.0.1:{self.http_port}"},
+        ):
             self.assertEqual(dev.ask("POST", "/lapse.v1.Grants/List", {}, **headers)[0], 403, headers)
         self.assertEqual(dev.ask("GET", "/lapse.v1.Grants/Watch", cookie=False)[0], 401)
         refused = self.enterContext(dev.send("GET", "/console/info", cookie=False, Connection="close"))
@@ -185,7 +256,7 @@ class Company(SharedConsole):
     def test_logout_ends_the_session_and_deletes_its_key(self):
         before = set(self.files.glob("sessions/*"))
         dev = Browser(self).log_in("dev4")
-        key, = (path for path in set(self.files.glob("sessions/*")) - before if (path / "key.pem").exists())
+        (key,) = (path for path in set(self.files.glob("sessions/*")) - before if (path / "key.pem").exists())
         self.assertEqual(dev.ask("POST", "/console/logout", {}), (200, {}))
         self.assertEqual(dev.ask("GET", "/console/info")[0], 401)
         eventually("the key is deleted", lambda: not key.exists())
@@ -193,7 +264,9 @@ class Company(SharedConsole):
     def test_a_session_lasts_as_long_as_its_login(self):
         dev = Browser(self).log_in("dev5")
         ends = dev.ask("GET", "/console/info")[1]["certificate_expires_ms"]
-        eventually("the certificate is renewed", lambda: dev.ask("GET", "/console/info")[1]["certificate_expires_ms"] > ends)
+        eventually(
+            "the certificate is renewed", lambda: dev.ask("GET", "/console/info")[1]["certificate_expires_ms"] > ends
+        )
         self.cluster.said("operator", "logout", "user:dev5", "--reason", "laptop stolen", "--yes")
         eventually("the session has ended", lambda: dev.call("Grants/List")[0] == 401)
         self.assertEqual(dev.log_in("dev5").call("Grants/List")[0], 200)
@@ -207,9 +280,13 @@ class Company(SharedConsole):
         dev.log_in("dev6")
 
     def test_invalid_usage_is_explained(self):
-        for flags, words in ((["--public", "http://console.example.org"], "https://console.example.org"), (["--public", "https://a/b"], "without a path"),
-                             (["--public", "https://console.example.org"], "--login"), (["--login", "login.example.org"], "--public"),
-                             (["--public", "https://a", "--login", "b", "--proxies", "127.0.0.1,nginx"], "expected IP addresses")):
+        for flags, words in (
+            (["--public", "http://console.example.org"], "https://console.example.org"),
+            (["--public", "https://a/b"], "without a path"),
+            (["--public", "https://console.example.org"], "--login"),
+            (["--login", "login.example.org"], "--public"),
+            (["--public", "https://a", "--login", "b", "--proxies", "127.0.0.1,nginx"], "expected IP addresses"),
+        ):
             self.assertIn(words, self.cluster.said("dev1", "console", *flags, code=64))
 
 

@@ -39,7 +39,14 @@ class Laptop:
 
     def psql(self):
         """Runs one statement, and returns its output or the error."""
-        done = subprocess.run(f"{self.command} -XAtqc 'select current_user'", shell=True, stdin=subprocess.DEVNULL, capture_output=True, text=True, **self.how)
+        done = subprocess.run(
+            f"{self.command} -XAtqc 'select current_user'",
+            shell=True,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            **self.how,
+        )
         return (done.stdout + done.stderr).strip()
 
     def session(self):
@@ -75,9 +82,15 @@ class ConnectCase(WithDatabase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        rules = [{"name": name, "requesters": ["user:*"], "resources": ["db/*"], "actions": [name], **more} for name, more in (
-            ("no-token", {"token": "forbidden"}), ("own-key", {"binding": ["spiffe_id"]}), ("for-others", {"subjects": ["user:*"]}),
-            ("read", {"token": "bound"}))]
+        rules = [
+            {"name": name, "requesters": ["user:*"], "resources": ["db/*"], "actions": [name], **more}
+            for name, more in (
+                ("no-token", {"token": "forbidden"}),
+                ("own-key", {"binding": ["spiffe_id"]}),
+                ("for-others", {"subjects": ["user:*"]}),
+                ("read", {"token": "bound"}),
+            )
+        ]
         file = cls.cluster.dir / "policy.yaml"
         file.write_text(json.dumps({"policy": "databases", "rules": rules}))
         cls.cluster.said("operator", "policy", "apply", file)
@@ -90,14 +103,22 @@ class ConnectCase(WithDatabase):
 
     def grant(self, browser, **fields):
         """Requests a grant in the console, and has it approved."""
-        request = {"subject": browser.name, "resource": RESOURCE, "actions": ["read"], "justification": "order 4711 hangs", "duration_ms": 600_000,
-                   "binding": LOCAL}
+        request = {
+            "subject": browser.name,
+            "resource": RESOURCE,
+            "actions": ["read"],
+            "justification": "order 4711 hangs",
+            "duration_ms": 600_000,
+            "binding": LOCAL,
+        }
         status, response = browser.call("Grants/Request", **request | fields)
         self.assertEqual(status, 200, response)
         return self.cluster.grants("oncall", "Approve", grant_id=response["grant"]["id"]).grant.id
 
     def connect(self, browser, grant, **fields):
-        status, response = browser.ask("POST", "/console/connect", {"grant_id": grant, "create_password": True, **fields})
+        status, response = browser.ask(
+            "POST", "/console/connect", {"grant_id": grant, "create_password": True, **fields}
+        )
         self.assertEqual(status, 200, response)
         return response
 
@@ -113,7 +134,9 @@ class ConnectCase(WithDatabase):
 
     def assert_refused(self, browser, grant, status, words, headers=None, **fields):
         """Asserts that the console refuses to create a password, and that the grant has none."""
-        got, refusal = browser.ask("POST", "/console/connect", {"grant_id": grant, "create_password": True, **fields}, **headers or {})
+        got, refusal = browser.ask(
+            "POST", "/console/connect", {"grant_id": grant, "create_password": True, **fields}, **headers or {}
+        )
         self.assertEqual(got, status, refusal)
         self.assertIn(words, refusal["message"])
         self.assertEqual(self.cluster.grants("operator", "Get", grant_id=grant).grant.token_sha256, b"")
@@ -136,18 +159,30 @@ class Passwords(ConnectCase):
         dev = self.log_in("once")
         grant = self.grant(dev)
         self.assertNotIn("password", self.connect(dev, grant, create_password=False))
-        with dev.send("POST", "/console/connect", {"grant_id": grant, "create_password": True}, Connection="close") as response:
+        with dev.send(
+            "POST", "/console/connect", {"grant_id": grant, "create_password": True}, Connection="close"
+        ) as response:
             self.assertEqual(response.headers["Cache-Control"], "no-store")
             connection = json.load(response)
         self.assertEqual(self.laptop(connection).session().ask("select count(*) from orders"), "100")
         password, server = connection.pop("password"), f"localhost:{self.proxy.port}/db%2Fprod%2Forders"
-        self.assertEqual(connection, {
-            "psql": f'psql "postgresql://read@{server}?sslmode=verify-full&sslrootcert=lapse-ca.pem"',
-            "jdbc": f"jdbc:postgresql://{server}?user=read&sslmode=verify-full&sslrootcert=lapse-ca.pem",
-            "host": "localhost", "port": str(self.proxy.port), "database": RESOURCE, "user": "read", "ca_file": "lapse-ca.pem",
-            # Java cannot load a file that contains the login CA.
-            "ca_certificate": (self.cluster.pki.dir / "ca.pem").read_text().removesuffix((self.cluster.pki.dir / "login-ca.pem").read_text()),
-            "expires_ms": self.cluster.grants("operator", "Get", grant_id=grant).grant.deadline_ms})
+        self.assertEqual(
+            connection,
+            {
+                "psql": f'psql "postgresql://read@{server}?sslmode=verify-full&sslrootcert=lapse-ca.pem"',
+                "jdbc": f"jdbc:postgresql://{server}?user=read&sslmode=verify-full&sslrootcert=lapse-ca.pem",
+                "host": "localhost",
+                "port": str(self.proxy.port),
+                "database": RESOURCE,
+                "user": "read",
+                "ca_file": "lapse-ca.pem",
+                # Java cannot load a file that contains the login CA.
+                "ca_certificate": (self.cluster.pki.dir / "ca.pem")
+                .read_text()
+                .removesuffix((self.cluster.pki.dir / "login-ca.pem").read_text()),
+                "expires_ms": self.cluster.grants("operator", "Get", grant_id=grant).grant.deadline_ms,
+            },
+        )
         status, refusal = dev.ask("POST", "/console/connect", {"grant_id": grant, "create_password": True})
         self.assertEqual((status, "already has a token" in refusal["message"]), (400, True))
         files = [path for path in self.cluster.dir.rglob("*") if path.is_file()]
@@ -180,12 +215,22 @@ class Passwords(ConnectCase):
         dev = self.log_in("keys")
         self.assert_refused(dev, self.grant(dev, actions=["no-token"]), 400, "the policy forbids passwords")
         self.assert_refused(dev, self.grant(dev, actions=["own-key"]), 400, "requires its private key")
-        self.assert_refused(dev, self.grant(dev, binding={"certificate_sha256": "A" * 43 + "="}), 400, "requires its private key")
+        self.assert_refused(
+            dev, self.grant(dev, binding={"certificate_sha256": "A" * 43 + "="}), 400, "requires its private key"
+        )
         self.assert_refused(dev, self.grant(dev, binding={}), 400, "only for a grant that is bound to an address")
 
     def test_grant_that_is_not_usable_is_refused(self):
         dev = self.log_in("unusable")
-        pending = dev.call("Grants/Request", subject=dev.name, resource=RESOURCE, actions=["read"], justification="x", duration_ms=60_000, binding=LOCAL)
+        pending = dev.call(
+            "Grants/Request",
+            subject=dev.name,
+            resource=RESOURCE,
+            actions=["read"],
+            justification="x",
+            duration_ms=60_000,
+            binding=LOCAL,
+        )
         self.assert_refused(dev, pending[1]["grant"]["id"], 400, "PENDING")
         self.assert_refused(dev, self.grant(dev, resource="db/unserved"), 404, "no database proxy")
         grant = self.grant(dev)
@@ -197,13 +242,22 @@ class Passwords(ConnectCase):
         dev = self.log_in("remote", address="127.0.0.5")
         self.assertEqual(dev.ask("GET", "/console/info", X_Forwarded_For="127.0.0.1")[1]["network"], "127.0.0.5/32")
         for networks in ["127.0.0.1/32"], ["127.0.0.0/8"], ["127.0.0.5/32", "127.0.0.1/32"]:
-            request = {"subject": dev.name, "resource": RESOURCE, "actions": ["read"], "justification": "x", "duration_ms": 60_000, "binding": {"networks": networks}}
+            request = {
+                "subject": dev.name,
+                "resource": RESOURCE,
+                "actions": ["read"],
+                "justification": "x",
+                "duration_ms": 60_000,
+                "binding": {"networks": networks},
+            }
             status, refusal = dev.ask("POST", "/lapse.v1.Grants/Request", request, X_Forwarded_For="127.0.0.1")
             self.assertEqual((status, "only to your current address" in refusal["message"]), (403, True))
         grant = self.grant(dev, binding={"networks": ["127.0.0.5/32"]})
         thief = Browser(self, address="127.0.0.6")
         thief.cookie = dev.cookie
-        self.assert_refused(thief, grant, 403, "does not contain your address, 127.0.0.6/32", {"X_Forwarded_For": "127.0.0.5"})
+        self.assert_refused(
+            thief, grant, 403, "does not contain your address, 127.0.0.6/32", {"X_Forwarded_For": "127.0.0.5"}
+        )
         laptop = self.laptop(self.connect(dev, grant))
         eventually("the proxy denies psql, which connects from 127.0.0.1", lambda: "BINDING_MISSING" in laptop.psql())
 
@@ -212,35 +266,73 @@ class Passwords(ConnectCase):
 
         def send(peer, forwarded, path="/console/info", body=None):
             """Bypasses nginx."""
-            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.http_port, source_address=(peer, 0))) as connection:
+            with contextlib.closing(
+                http.client.HTTPConnection("127.0.0.1", self.http_port, source_address=(peer, 0))
+            ) as connection:
                 connection.putrequest("POST" if body else "GET", path, skip_host=True)
-                for name, value in (("Host", f"localhost:{self.https_port}"), ("Cookie", dev.cookie), ("Content-Type", "application/json"),
-                                    ("Content-Length", len(body or b"")), *(("X-Forwarded-For", each) for each in forwarded)):
+                for name, value in (
+                    ("Host", f"localhost:{self.https_port}"),
+                    ("Cookie", dev.cookie),
+                    ("Content-Type", "application/json"),
+                    ("Content-Length", len(body or b"")),
+                    *(("X-Forwarded-For", each) for each in forwarded),
+                ):
                     connection.putheader(name, value)
                 connection.endheaders(body)
                 return json.load(connection.getresponse())
-        for forwarded, network in ((["192.0.2.1, 192.0.2.2"], "192.0.2.2/32"), (["192.0.2.1", "2001:DB8::0:1"], "2001:db8::1/128"),
-                                   (["::ffff:192.0.2.3"], "192.0.2.3/32"), (["192.0.2.1, 127.0.0.1"], "127.0.0.1/32"),
-                                   (["192.0.2.1,"], None), (["0.0.0.0/0"], None), ([], None)):
+
+        for forwarded, network in (
+            (["192.0.2.1, 192.0.2.2"], "192.0.2.2/32"),
+            (["192.0.2.1", "2001:DB8::0:1"], "2001:db8::1/128"),
+            (["::ffff:192.0.2.3"], "192.0.2.3/32"),
+            (["192.0.2.1, 127.0.0.1"], "127.0.0.1/32"),
+            (["192.0.2.1,"], None),
+            (["0.0.0.0/0"], None),
+            ([], None),
+        ):
             self.assertEqual(send("127.0.0.1", forwarded)["network"], network, forwarded)
         body = json.dumps({"grant_id": self.grant(dev), "create_password": True}).encode()
-        self.assertIn("127.0.0.2, which is not a listed reverse proxy", send("127.0.0.2", ["127.0.0.1"], "/console/connect", body)["message"])
+        self.assertIn(
+            "127.0.0.2, which is not a listed reverse proxy",
+            send("127.0.0.2", ["127.0.0.1"], "/console/connect", body)["message"],
+        )
 
     def test_values_cannot_change_the_meaning_of_a_connection_string(self):
         dev = self.log_in("quoting")
         grant, resource = self.grant(dev, resource="db/odd/*"), "db/odd/a@b:1=c+d%20~"
         self.assert_refused(dev, grant, 400, "resource")
         self.assert_refused(dev, grant, 400, "resource", resource='db/odd/"$(id)"')
-        for i, server in enumerate(("$(id):1", 'a":1', "a:1?sslmode=disable", "a:1,b:2", "u@a:1", "a:1/b", "a:", ":1", "a:65536", "[::1:1", "%2Ftmp:1")):
+        for i, server in enumerate(
+            (
+                "$(id):1",
+                'a":1',
+                "a:1?sslmode=disable",
+                "a:1,b:2",
+                "u@a:1",
+                "a:1/b",
+                "a:",
+                ":1",
+                "a:65536",
+                "[::1:1",
+                "%2Ftmp:1",
+            )
+        ):
             self.enterContext(Point(self.cluster, f"bad-{i}", scope=["db/odd/*"], address=f"postgresql://{server}"))
         self.assert_refused(dev, grant, 404, "no database proxy with a valid address", resource=resource)
         for i, server in enumerate(("[::1]:1", "db.example.org:2", "[::1]:1")):
             self.enterContext(Point(self.cluster, f"good-{i}", scope=["db/odd/*"], address=f"postgresql://{server}"))
-        self.enterContext(Point(self.cluster, "sibling", scope=["db/odd/other"], address="postgresql://other.example.org:3"))
+        self.enterContext(
+            Point(self.cluster, "sibling", scope=["db/odd/other"], address="postgresql://other.example.org:3")
+        )
         connection = self.connect(dev, grant, resource=resource)
         parsed = test_proxy.psycopg2.extensions.parse_dsn(shlex.split(connection["psql"])[1])
-        self.assertEqual(sorted(zip(parsed.pop("host").split(","), parsed.pop("port").split(","))), [("::1", "1"), ("db.example.org", "2")])
-        self.assertEqual(parsed, {"dbname": resource, "user": "read", "sslmode": "verify-full", "sslrootcert": "lapse-ca.pem"})
+        self.assertEqual(
+            sorted(zip(parsed.pop("host").split(","), parsed.pop("port").split(","))),
+            [("::1", "1"), ("db.example.org", "2")],
+        )
+        self.assertEqual(
+            parsed, {"dbname": resource, "user": "read", "sslmode": "verify-full", "sslrootcert": "lapse-ca.pem"}
+        )
 
 
 class Termination(ConnectCase):
@@ -272,7 +364,9 @@ class Termination(ConnectCase):
         self.assertEqual(dev.ask("POST", "/console/logout", {}), (200, {}))
         self.assert_terminated(laptop, session)
         self.assertEqual(other_session.ask("select 1"), "1")
-        self.laptop(self.connect(other_browser, grant)).session()  # The grant is still active, and can have a new password.
+        self.laptop(
+            self.connect(other_browser, grant)
+        ).session()  # The grant is still active, and can have a new password.
         self.assertIn("no access", laptop.psql())
 
     def test_login_that_replaces_another_terminates_its_sessions(self):
@@ -292,7 +386,9 @@ class Termination(ConnectCase):
         dev, _, laptop, session = self.open_session("cli")
         person, grant = Person(self.cluster, "cli"), self.grant(dev)
         person.log_in()
-        second = self.laptop(self.connect(dev, grant, create_password=False) | {"password": person.lapse("token", grant).strip()})
+        second = self.laptop(
+            self.connect(dev, grant, create_password=False) | {"password": person.lapse("token", grant).strip()}
+        )
         second_session = second.session()
         self.assertIn("is logged out", person.lapse("logout"))
         self.assert_terminated(laptop, session)
@@ -302,7 +398,10 @@ class Termination(ConnectCase):
         """A frozen backend process cannot exit, so the proxy cannot terminate it."""
         dev, _, laptop, session = self.open_session("stuck")
         with self.frozen(session.pid):
-            self.assertIn("has not confirmed that it terminated your sessions", dev.ask("POST", "/console/logout", {})[1].get("warning", ""))
+            self.assertIn(
+                "has not confirmed that it terminated your sessions",
+                dev.ask("POST", "/console/logout", {})[1].get("warning", ""),
+            )
             self.assertIn(session.pid, self.backends())
             self.assertIn("no access", laptop.psql())
         eventually("the backend process has exited", lambda: session.pid not in self.backends())
@@ -355,7 +454,9 @@ class InterruptedRenewal(ConnectCase):
         eventually("the node has failed during a renewal", lambda: node.process is None)
         self.assertIn("may still work", dev.ask("POST", "/console/logout", {})[1]["warning"])
         node.start()
-        eventually("the console reports the abandoned logout", lambda: "a logout is no longer retried" in self.console.log())
+        eventually(
+            "the console reports the abandoned logout", lambda: "a logout is no longer retried" in self.console.log()
+        )
         eventually("the password is still valid", lambda: laptop.psql() == "orders_read")
 
 
@@ -378,7 +479,9 @@ class ShortLogins(ConnectCase):
         dev = self.log_in("brief")
         grant = self.grant(dev)
         connection = self.connect(dev, grant)
-        self.assertAlmostEqual(connection["expires_ms"], dev.ask("GET", "/console/info")[1]["login_ends_ms"], delta=2000)
+        self.assertAlmostEqual(
+            connection["expires_ms"], dev.ask("GET", "/console/info")[1]["login_ends_ms"], delta=2000
+        )
         laptop = self.laptop(connection)
         session = laptop.session()
         eventually("the backend process has exited", lambda: session.pid not in self.backends(), pause_s=0.5)

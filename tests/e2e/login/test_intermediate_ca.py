@@ -15,7 +15,9 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
 from harness import DOMAIN, LAPSE, Pki, eventually, run  # noqa: E402
 from test_proxy import SCHEMA, Postgres, Proxy, programs  # noqa: E402
 
-CA_EXTENSIONS = f"basicConstraints=critical,CA:TRUE\nkeyUsage=keyCertSign,cRLSign\nsubjectAltName=URI:spiffe://{DOMAIN}\n"
+CA_EXTENSIONS = (
+    f"basicConstraints=critical,CA:TRUE\nkeyUsage=keyCertSign,cRLSign\nsubjectAltName=URI:spiffe://{DOMAIN}\n"
+)
 
 
 class IntermediateCluster(LoginCluster):
@@ -26,9 +28,30 @@ class IntermediateCluster(LoginCluster):
         directory.mkdir()
         signer = ["-CA", issuer / "ca.pem", "-CAkey", issuer / "ca.key"] if issuer else ["-key", directory / "ca.key"]
         (directory / "extensions").write_text(CA_EXTENSIONS)
-        run("openssl", "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", directory / "ca.key")
+        run(
+            "openssl",
+            "genpkey",
+            "-algorithm",
+            "EC",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-out",
+            directory / "ca.key",
+        )
         request = run("openssl", "req", "-new", "-key", directory / "ca.key", "-subj", f"/CN={name}").stdout
-        run("openssl", "x509", "-req", *signer, "-days", 800, "-extfile", directory / "extensions", "-out", directory / "ca.pem", input=request)
+        run(
+            "openssl",
+            "x509",
+            "-req",
+            *signer,
+            "-days",
+            800,
+            "-extfile",
+            directory / "extensions",
+            "-out",
+            directory / "ca.pem",
+            input=request,
+        )
         return directory
 
     def issued(self):
@@ -46,7 +69,9 @@ class IntermediateCluster(LoginCluster):
         """Writes pki/NAME.pem with its whole chain, and pki/NAME.key."""
         run(LAPSE, "pki", "issue", path, "--dir", ca, "--name", name, "--host", "127.0.0.1")
         shutil.copy(ca / f"{name}.key", self.pki.dir)
-        (self.pki.dir / f"{name}.pem").write_text("".join(file.read_text() for file in (ca / f"{name}.pem", ca / "ca.pem", self.root / "ca.pem")))
+        (self.pki.dir / f"{name}.pem").write_text(
+            "".join(file.read_text() for file in (ca / f"{name}.pem", ca / "ca.pem", self.root / "ca.pem"))
+        )
 
 
 class IntermediateCa(unittest.TestCase):
@@ -59,7 +84,9 @@ class IntermediateCa(unittest.TestCase):
     def test_only_the_intermediate_can_issue_an_operator(self):
         self.assertIn("user:operator", self.cluster.said("operator", "cluster", "roles", "list"))
         for name in "from-sibling", "from-root":
-            self.assertIn("does not trust the CA of our certificate", self.cluster.said(name, "cluster", "roles", "list", code=2))
+            self.assertIn(
+                "does not trust the CA of our certificate", self.cluster.said(name, "cluster", "roles", "list", code=2)
+            )
 
     def test_a_user_logs_in(self):
         with Issuer() as issuer:
@@ -91,8 +118,20 @@ class IntermediateCa(unittest.TestCase):
         self.addCleanup(server.shutdown)
 
         def log_in(home, *flags):
-            return run("unshare", "-rm", "sh", "-c", f'mount --bind {system} /etc/ssl/certs && exec "$@"', "sh", LAPSE, "login",
-                       f"127.0.0.1:{server.server_port}", *flags, env=Person(self.cluster, home).environment(), check=False).stderr
+            return run(
+                "unshare",
+                "-rm",
+                "sh",
+                "-c",
+                f'mount --bind {system} /etc/ssl/certs && exec "$@"',
+                "sh",
+                LAPSE,
+                "login",
+                f"127.0.0.1:{server.server_port}",
+                *flags,
+                env=Person(self.cluster, home).environment(),
+                check=False,
+            ).stderr
 
         self.assertIn("certificate", log_in("restricted", "--trust", self.cluster.pki.dir / "ca.pem"))
         self.assertEqual(requests, [])
@@ -103,17 +142,30 @@ class IntermediateCa(unittest.TestCase):
     def test_psql_and_the_proxy_authenticate_each_other(self):
         self.server = self.enterContext(Postgres())
         self.server.sql(SCHEMA)
-        self.cluster.said("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/proxy1", "enforcer", "--yes")
+        self.cluster.said(
+            "operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/proxy1", "enforcer", "--yes"
+        )
         proxy = Proxy(self).start()
         self.addCleanup(proxy.stop)
-        trusted = self.cluster.dir / "libpq-ca.pem"  # Create libpq's CA file as docs/operations/intermediate-ca.md describes.
+        trusted = (
+            self.cluster.dir / "libpq-ca.pem"
+        )  # Create libpq's CA file as docs/operations/intermediate-ca.md describes.
         run("openssl", "x509", "-in", self.cluster.pki.dir / "ca.pem", "-addtrust", "serverAuth", "-out", trusted)
 
         def psql(name):
-            return run("psql", "-X", f"{proxy.conninfo('read', person=name)} sslrootcert={trusted}", "-c", "select 1", check=False).stderr
+            return run(
+                "psql",
+                "-X",
+                f"{proxy.conninfo('read', person=name)} sslrootcert={trusted}",
+                "-c",
+                "select 1",
+                check=False,
+            ).stderr
 
         eventually("the proxy has identified the operator, who has no grant", lambda: "no access" in psql("operator"))
-        self.assertRegex(psql("from-sibling"), "no password supplied")  # The proxy ignores the certificate and requests a token.
+        self.assertRegex(
+            psql("from-sibling"), "no password supplied"
+        )  # The proxy ignores the certificate and requests a token.
 
 
 if __name__ == "__main__":

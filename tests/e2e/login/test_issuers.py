@@ -48,9 +48,16 @@ class Node:
     def __init__(self, environment=None, **settings):
         self.directory = tempfile.TemporaryDirectory()
         config = pathlib.Path(self.directory.name) / "issuers.conf"
-        config.write_text("[corp]\n" + "".join(f"{key.replace('_', '-')} = {value}\n" for key, value in settings.items()))
-        self.process = subprocess.Popen([BUILD / "tests" / "e2e" / "oidc-probe", config], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
-                                        env=os.environ | (environment or {}))
+        config.write_text(
+            "[corp]\n" + "".join(f"{key.replace('_', '-')} = {value}\n" for key, value in settings.items())
+        )
+        self.process = subprocess.Popen(
+            [BUILD / "tests" / "e2e" / "oidc-probe", config],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            env=os.environ | (environment or {}),
+        )
 
     def __enter__(self):
         return self
@@ -74,7 +81,12 @@ class Node:
 
 
 def question(op, issuer, rules=None, **what):
-    document = {"name": "corp", "url": issuer.url, "client_id": issuer.client_id, **(rules or {"person": {"name": "email", "groups": "groups"}})}
+    document = {
+        "name": "corp",
+        "url": issuer.url,
+        "client_id": issuer.client_id,
+        **(rules or {"person": {"name": "email", "groups": "groups"}}),
+    }
     return {"op": op, "issuer": document, "now_ms": int(time.time() * 1000), "key": KEY, **what}
 
 
@@ -82,8 +94,17 @@ def code_from_browser(issuer, nonce=NONCE, redirect=REDIRECT):
     """Obtains an authorization code as `lapse login` does, with a new PKCE verifier and a browser."""
     verifier = "v" * 43
     challenge = base64.urlsafe_b64encode(hashlib.sha256(verifier.encode()).digest()).rstrip(b"=").decode()
-    query = urllib.parse.urlencode({"client_id": issuer.client_id, "redirect_uri": redirect, "response_type": "code", "scope": "openid",
-                                    "nonce": nonce, "code_challenge": challenge, "code_challenge_method": "S256"})
+    query = urllib.parse.urlencode(
+        {
+            "client_id": issuer.client_id,
+            "redirect_uri": redirect,
+            "response_type": "code",
+            "scope": "openid",
+            "nonce": nonce,
+            "code_challenge": challenge,
+            "code_challenge_method": "S256",
+        }
+    )
     try:
         urllib.request.build_opener(NoRedirect).open(f"{issuer.url}/authorize?{query}")
     except urllib.error.HTTPError as response:
@@ -94,6 +115,7 @@ def code_from_browser(issuer, nonce=NONCE, redirect=REDIRECT):
 
 class Tunnel(socketserver.ThreadingTCPServer):
     """A corporate HTTP proxy (RFC 9110, CONNECT). It connects every host name to the same local port."""
+
     daemon_threads = True
 
     def __init__(self, port):
@@ -150,20 +172,42 @@ class Issuers(unittest.TestCase):
         described = self.check(node.ask("describe", self.issuer), "none", "OK")
         self.assertEqual(described["authorization_endpoint"], f"{self.issuer.url}/authorize")
         login = self.check(self.log_in(node), "none", "OK")
-        self.assertEqual((login["subject"], login["sub"], login["groups"]), ("user:dev1@corp.example", "sub-dev1", ["group:dba", "group:web"]))
+        self.assertEqual(
+            (login["subject"], login["sub"], login["groups"]),
+            ("user:dev1@corp.example", "sub-dev1", ["group:dba", "group:web"]),
+        )
         self.assertLess(abs(login["auth_time_ms"] / 1000 - time.time()), 60)
         self.issuer.people["dev1"]["groups"] = ["web"]
-        renewed = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK")
+        renewed = self.check(
+            node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK"
+        )
         self.assertEqual(renewed["groups"], ["group:web"])
         # The client retries after a lost response.
-        renewed = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK")
-        self.check(node.ask("refresh", self.issuer, refresh_token="made up", sub="sub-dev1"), "refused", "UNAUTHENTICATED", "log in again")
-        self.check(node.ask("refresh", self.issuer, refresh_token=renewed["refresh_token"], sub="sub-dev2"), "bad", "UNAUTHENTICATED", "another login")
+        renewed = self.check(
+            node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK"
+        )
+        self.check(
+            node.ask("refresh", self.issuer, refresh_token="made up", sub="sub-dev1"),
+            "refused",
+            "UNAUTHENTICATED",
+            "log in again",
+        )
+        self.check(
+            node.ask("refresh", self.issuer, refresh_token=renewed["refresh_token"], sub="sub-dev2"),
+            "bad",
+            "UNAUTHENTICATED",
+            "another login",
+        )
         self.assertEqual(self.issuer.requests.count("/keys"), 1, "the provider's metadata must be fetched only once")
 
     def test_stolen_credentials_are_rejected(self):
         node = self.node()
-        self.check(node.ask("code", self.issuer, **code_from_browser(self.issuer, nonce="another")), "bad", "UNAUTHENTICATED", "another key")
+        self.check(
+            node.ask("code", self.issuer, **code_from_browser(self.issuer, nonce="another")),
+            "bad",
+            "UNAUTHENTICATED",
+            "another key",
+        )
         self.check(self.log_in(node, code_verifier="w" * 43), "refused", "UNAUTHENTICATED")
         self.check(self.log_in(node, redirect_uri="http://127.0.0.1:7424/callback"), "refused", "UNAUTHENTICATED")
         self.issuer.foreign_keys = True
@@ -174,9 +218,18 @@ class Issuers(unittest.TestCase):
         self.issuer.short_tokens = self.issuer.renews_without_token = True
         login = self.check(self.log_in(node), "none", "OK")
         self.assertEqual(login["groups"], ["group:dba", "group:web"])
-        renewed = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK")
-        self.assertEqual((renewed["subject"], renewed["groups"]), ("user:dev1@corp.example", ["group:dba", "group:web"]))
-        self.check(node.ask("refresh", self.issuer, refresh_token=renewed["refresh_token"], sub="sub-dev2"), "bad", "UNAUTHENTICATED", "different user")
+        renewed = self.check(
+            node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK"
+        )
+        self.assertEqual(
+            (renewed["subject"], renewed["groups"]), ("user:dev1@corp.example", ["group:dba", "group:web"])
+        )
+        self.check(
+            node.ask("refresh", self.issuer, refresh_token=renewed["refresh_token"], sub="sub-dev2"),
+            "bad",
+            "UNAUTHENTICATED",
+            "different user",
+        )
 
     def test_a_device_waits_for_its_code(self):
         node = self.node()
@@ -186,18 +239,29 @@ class Issuers(unittest.TestCase):
         proof = {"rules": device, "device_code": begun["device_code"]}
         self.check(node.ask("device", self.issuer, **proof), "pending", "UNAVAILABLE")
         self.issuer.type_code(begun["user_code"], "dev1")
-        self.assertEqual(self.check(node.ask("device", self.issuer, **proof), "none", "OK")["subject"], "user:dev1@corp.example")
+        self.assertEqual(
+            self.check(node.ask("device", self.issuer, **proof), "none", "OK")["subject"], "user:dev1@corp.example"
+        )
         self.check(node.ask("device", self.issuer, **proof), "refused", "UNAUTHENTICATED")
 
     def test_workload_is_identified_by_its_token_also_after_a_key_rotation(self):
         node = self.node()
-        rules = {"workloads": [{"name": "ci", "when": [{"claim": "repository", "pattern": "shop/.*"}], "identity": "ci/{repository/}"}]}
+        rules = {
+            "workloads": [
+                {"name": "ci", "when": [{"claim": "repository", "pattern": "shop/.*"}], "identity": "ci/{repository/}"}
+            ]
+        }
         token = lambda: self.issuer.job_token("repo:shop/web", repository="shop/web")  # noqa: E731
-        self.assertEqual(self.check(node.ask("token", self.issuer, rules=rules, token=token()), "none", "OK")["subject"], "spiffe://example.org/ci/shop/web")
+        self.assertEqual(
+            self.check(node.ask("token", self.issuer, rules=rules, token=token()), "none", "OK")["subject"],
+            "spiffe://example.org/ci/shop/web",
+        )
         self.issuer.rotate()
         # Any client can forge a token, so an unknown key in a workload token causes a key fetch only after a delay. A user's login fetches the keys
         # immediately.
-        self.check(node.ask("token", self.issuer, rules=rules, token=token()), "bad", "UNAUTHENTICATED", "not signed by a key")
+        self.check(
+            node.ask("token", self.issuer, rules=rules, token=token()), "bad", "UNAUTHENTICATED", "not signed by a key"
+        )
         self.check(self.log_in(node), "none", "OK")
         self.check(node.ask("token", self.issuer, rules=rules, token=token()), "none", "OK")
         self.assertEqual(self.issuer.requests.count("/keys"), 2)
@@ -217,7 +281,9 @@ class Issuers(unittest.TestCase):
         node = self.node(timeout="2s")
         self.issuer.silent = True
         begin = time.monotonic()
-        responses = node.ask_all(*[question("refresh", self.issuer, refresh_token="r", sub="sub-dev1") for _ in range(50)])
+        responses = node.ask_all(
+            *[question("refresh", self.issuer, refresh_token="r", sub="sub-dev1") for _ in range(50)]
+        )
         self.assertLess(time.monotonic() - begin, 60, "the 50 timeouts of 2 s must not add up")
         for response in responses:
             self.check(response, "silent", "UNAVAILABLE", "Retry")
@@ -226,20 +292,31 @@ class Issuers(unittest.TestCase):
         """The codes are invalid. The provider sends its first response only after it has received all four requests."""
         node = self.node(timeout="20s")
         self.issuer.token_barrier = threading.Barrier(4)
-        made_up = [question("code", self.issuer, code=f"made-up-{i}", code_verifier="v" * 43, redirect_uri=REDIRECT) for i in range(4)]
+        made_up = [
+            question("code", self.issuer, code=f"made-up-{i}", code_verifier="v" * 43, redirect_uri=REDIRECT)
+            for i in range(4)
+        ]
         for response in node.ask_all(*made_up):
             self.check(response, "refused", "UNAUTHENTICATED")
 
     def test_a_provider_is_reached_by_the_companys_proxy(self):
         """Unencrypted requests never use the proxy, so the provider of the other tests is contacted directly."""
         tunnel = self.enterContext(Tunnel(self.issuer.server.server_port))
-        environment = {"HTTPS_PROXY": f"http://127.0.0.1:{tunnel.server_address[1]}", "http_proxy": "http://127.0.0.1:1", "NO_PROXY": ".corp"}
+        environment = {
+            "HTTPS_PROXY": f"http://127.0.0.1:{tunnel.server_address[1]}",
+            "http_proxy": "http://127.0.0.1:1",
+            "NO_PROXY": ".corp",
+        }
         self.check(self.node(environment=environment).ask("describe", self.issuer), "none", "OK")
         pki = Pki(self.enterContext(tempfile.TemporaryDirectory()))
         pki.issue("provider", "web/provider", ["login.example"])
         self.issuer.at("login.example", *pki.files("provider")[:2])
         node = self.node(environment=environment, ca_file=pki.dir / "ca.pem")
-        self.check(node.ask("code", self.issuer, code="made-up", code_verifier="v" * 43, redirect_uri=REDIRECT), "refused", "UNAUTHENTICATED")
+        self.check(
+            node.ask("code", self.issuer, code="made-up", code_verifier="v" * 43, redirect_uri=REDIRECT),
+            "refused",
+            "UNAUTHENTICATED",
+        )
         self.assertEqual({tuple(requested) for requested in tunnel.asked}, {("CONNECT", "login.example:443")})
 
     def test_node_shutdown_does_not_wait_for_the_provider(self):
@@ -253,7 +330,9 @@ class Issuers(unittest.TestCase):
     def test_malformed_responses_end_no_login(self):
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
-        renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")  # noqa: E731
+        renew = lambda: node.ask(
+            "refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"
+        )  # noqa: E731
         self.issuer.huge = True
         self.check(renew(), "silent", "UNAVAILABLE", "too large")
         self.issuer.huge, self.issuer.status = False, 503
@@ -264,12 +343,16 @@ class Issuers(unittest.TestCase):
         half = self.check(renew(), "silent", "UNAVAILABLE", "userinfo")
         self.issuer.userinfo_refuses = False
         # The provider exchanged the refresh token for a new one before it stopped responding.
-        login = self.check(node.ask("refresh", self.issuer, refresh_token=half["refresh_token"], sub="sub-dev1"), "none", "OK")
+        login = self.check(
+            node.ask("refresh", self.issuer, refresh_token=half["refresh_token"], sub="sub-dev1"), "none", "OK"
+        )
 
     def test_refusal_with_a_missing_or_unusual_error_code_ends_the_login(self):
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
-        renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")  # noqa: E731
+        renew = lambda: node.ask(
+            "refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"
+        )  # noqa: E731
         for self.issuer.status in 400, 403:
             self.check(renew(), "refused", "UNAUTHENTICATED", "log in again")
         self.issuer.status = 401  # Status 401 may mean that the cluster's client secret is wrong.
@@ -290,7 +373,13 @@ class Issuers(unittest.TestCase):
         def renew(fault, code, words, **rules):
             """Every response carries the next refresh token, even if the renewal fails."""
             nonlocal login
-            login = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1", **rules), fault, code, words)
+            login = self.check(
+                node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1", **rules),
+                fault,
+                code,
+                words,
+            )
+
         for wrong_s, words in (120, "clock"), (-600, "expired"):
             self.issuer.clock = lambda: time.time() + wrong_s
             renew("silent", "UNAVAILABLE", words)
@@ -309,10 +398,16 @@ class Issuers(unittest.TestCase):
             config, secret = pathlib.Path(directory) / "issuers.conf", pathlib.Path(directory) / "secret"
             secret.write_text("s3cret")
             secret.chmod(0o644)
-            for line, words in [(f"client-secret-file = {secret}", "chmod 600"), ("timeout = 61s", "at most 60s"), ("url = https://a", "url: unknown setting"),
-                                (f"ca-file = {secret}", "no certificate")]:
+            for line, words in [
+                (f"client-secret-file = {secret}", "chmod 600"),
+                ("timeout = 61s", "at most 60s"),
+                ("url = https://a", "url: unknown setting"),
+                (f"ca-file = {secret}", "no certificate"),
+            ]:
                 config.write_text(f"[corp]\n{line}\n")
-                output = subprocess.run([BUILD / "tests" / "e2e" / "oidc-probe", config], input="", capture_output=True, text=True)
+                output = subprocess.run(
+                    [BUILD / "tests" / "e2e" / "oidc-probe", config], input="", capture_output=True, text=True
+                )
                 self.assertEqual(output.returncode, 1)
                 self.assertIn(f"{config}:2: ", output.stderr)
                 self.assertIn(words, output.stderr)

@@ -15,10 +15,30 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from login_cluster import Issuer, LoginCluster, Person, alone  # Import this module first, because it sets the module path.
+from login_cluster import (
+    Issuer,
+    LoginCluster,
+    Person,
+    alone,
+)  # Import this module first, because it sets the module path.
 
 import documents
-from harness import DOMAIN, FAKETIME, LAPSE, LAPSED, WAIT_TIMEOUT_S, ROOT, eventually, free_ports, grpc, load_tests, message, messages, run, services  # noqa: F401
+from harness import (
+    DOMAIN,
+    FAKETIME,
+    LAPSE,
+    LAPSED,
+    WAIT_TIMEOUT_S,
+    ROOT,
+    eventually,
+    free_ports,
+    grpc,
+    load_tests,
+    message,
+    messages,
+    run,
+    services,
+)  # noqa: F401
 
 # Simulates another local user, who opens the login URL as soon as it appears on a browser's command line.
 THIEF = """
@@ -44,7 +64,19 @@ while not os.path.exists(sys.argv[0] + ".goes-on"):
 urllib.request.urlopen(sys.argv[1]).read()
 """
 ENDED, REFUSED, NOT_FOUND = 2, 2, 3
-REQUEST = ("request", "--resource", "db/prod/orders", "--action", "read", "--duration", "15m", "--reason", "a slow query", "--output", "id")
+REQUEST = (
+    "request",
+    "--resource",
+    "db/prod/orders",
+    "--action",
+    "read",
+    "--duration",
+    "15m",
+    "--reason",
+    "a slow query",
+    "--output",
+    "id",
+)
 
 
 class Login(unittest.TestCase):
@@ -54,8 +86,18 @@ class Login(unittest.TestCase):
         cls.cluster = cls.enterClassContext(LoginCluster())
         # Certificates are valid for four seconds, so commands renew them after two.
         cls.cluster.apply_issuer(cls.issuer, certificate="4s", device=True)
-        cls.cluster.apply_issuer(cls.issuer, issuer="ci", person=None, workloads=[
-            {"name": "shop", "when": [{"claim": "repository_owner", "pattern": "shop"}], "identity": "ci/{repository/}"}])
+        cls.cluster.apply_issuer(
+            cls.issuer,
+            issuer="ci",
+            person=None,
+            workloads=[
+                {
+                    "name": "shop",
+                    "when": [{"claim": "repository_owner", "pattern": "shop"}],
+                    "identity": "ci/{repository/}",
+                }
+            ],
+        )
         cls.cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         cls.cluster.said("operator", "cluster", "roles", "set", "spiffe://example.org/ci/*", "requester", "--yes")
         cls.cluster.said("operator", "cluster", "roles", "set", "group:dba", "approver", "--yes")
@@ -85,10 +127,26 @@ class Login(unittest.TestCase):
     def test_groups_keep_their_directory_names(self):
         said, name = self.cluster.said, "Database Admins"
         said("operator", "cluster", "roles", "set", f"group:{name}", "approver", "--yes")
-        said("operator", "eligibility", "put", "corp", "--member", r"group:CORP\dba", "--resource", "db/*", "--expires", "1h", "--reason", "on call", "--yes")
+        said(
+            "operator",
+            "eligibility",
+            "put",
+            "corp",
+            "--member",
+            r"group:CORP\dba",
+            "--resource",
+            "db/*",
+            "--expires",
+            "1h",
+            "--reason",
+            "on call",
+            "--yes",
+        )
         self.assertIn("group:CORP%5Cdba", said("operator", "eligibility", "list"))
         policy = self.cluster.dir / "directory.yaml"
-        policy.write_text(f"policy: directory\nrules:\n  - {{name: r, requesters: ['group:{name}'], resources: [files/*], approval: {{automatic: true}}}}\n")
+        policy.write_text(
+            f"policy: directory\nrules:\n  - {{name: r, requesters: ['group:{name}'], resources: [files/*], approval: {{automatic: true}}}}\n"
+        )
         said("operator", "policy", "apply", policy)
         self.addCleanup(said, "operator", "policy", "remove", "directory", "--last", "--reason", "a test")
         dba = self.person("dba21", [name, r"CORP\dba"])
@@ -98,18 +156,23 @@ class Login(unittest.TestCase):
 
     def test_grant_for_a_new_user_begins_with_their_first_login(self):
         said, policy = self.cluster.said, self.cluster.dir / "newcomers.yaml"
-        policy.write_text("""
+        policy.write_text(
+            """
 policy: newcomers
 rules:
   - {name: outsiders, deny: true, requesters: ["*"], subjects: [group:outsiders], resources: ["*"]}
   - {name: others, requesters: ["*"], subjects: ["*"], resources: ["*"]}
-""")
+"""
+        )
         said("operator", "policy", "apply", policy)
         self.addCleanup(said, "operator", "policy", "remove", "newcomers", "--last", "--reason", "a test")
         for name, groups, state in ("new1", ["dba"], "ACTIVE"), ("new2", ["outsiders"], "DENIED"):
             grant = said("operator", *REQUEST, "--subject", f"user:{name}").strip()
             said("oncall", "approve", grant)
-            self.assertRegex(said("operator", "get", grant), rf"PENDING\n(.*\n)*  waits for +user:{name} to log in for the first time")
+            self.assertRegex(
+                said("operator", "get", grant),
+                rf"PENDING\n(.*\n)*  waits for +user:{name} to log in for the first time",
+            )
             self.assertIn("starts at the subject's first login", said("operator", "list", "--subject", f"user:{name}"))
             why = self.cluster.lapse("operator", "why", f"user:{name}", "db/prod/orders", "read", code=None).stdout
             self.assertIn(f"starts when user:{name} logs in for the first time", why)
@@ -117,7 +180,10 @@ rules:
             said("operator", "account", "add", f"user:{name}", "corp", f"sub-{name}", "--yes")
             newcomer.log_in("--issuer", "corp")
             self.assertIn(state, said("operator", "get", grant))
-        self.assertRegex(said("operator", "get", grant), "reason +user:new2 has logged in for the first time: .* rule outsiders denies this")
+        self.assertRegex(
+            said("operator", "get", grant),
+            "reason +user:new2 has logged in for the first time: .* rule outsiders denies this",
+        )
 
     def test_only_referenced_groups_count_among_hundreds(self):
         self.cluster.said("operator", "cluster", "roles", "set", "group:zz-last", "approver", "--yes")
@@ -127,7 +193,14 @@ rules:
         self.wait_until_due()
         self.assertIn("approver", dba.lapse("whoami"), "the certificate must have been renewed")
         # These rules refer to more of the user's groups than a login can hold. No referenced group may be dropped silently.
-        rules = [{"name": f"r{i}", "requesters": [f"group:g{j:03}" for j in range(i * 30, i * 30 + 30)], "resources": ["files/*"]} for i in range(3)]
+        rules = [
+            {
+                "name": f"r{i}",
+                "requesters": [f"group:g{j:03}" for j in range(i * 30, i * 30 + 30)],
+                "resources": ["files/*"],
+            }
+            for i in range(3)
+        ]
         policy = self.cluster.dir / "hundreds.yaml"
         policy.write_text(json.dumps({"policy": "hundreds", "rules": rules}))
         self.cluster.said("operator", "policy", "apply", policy)
@@ -150,7 +223,16 @@ rules:
         self.person("other-account")  # Until the test changes it, the provider's login page authenticates this account.
         with ThreadPoolExecutor() as threads:
             said = threads.submit(dev.log_in, "--issuer", "corp", timeout=WAIT_TIMEOUT_S)
-            opened = run("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "/usr/bin/python3", "-c", THIEF, timeout=WAIT_TIMEOUT_S).stdout
+            opened = run(
+                "setpriv",
+                "--reuid=65534",
+                "--regid=65534",
+                "--clear-groups",
+                "/usr/bin/python3",
+                "-c",
+                THIEF,
+                timeout=WAIT_TIMEOUT_S,
+            ).stdout
             self.issuer.person = "dev20"
             browser.with_name("patient-browser.goes-on").touch()
             self.assertIn("You are user:dev20", said.result())
@@ -158,7 +240,16 @@ rules:
 
     def test_users_log_in_concurrently_on_one_machine(self):
         dev, port = self.person("dev21"), free_ports(1)[0]
-        log_in = lambda *flags, **more: dev.lapse("login", f"127.0.0.1:{self.cluster.login_ports[0]}", "--issuer", "corp", "--trust", self.cluster.pki.dir / "ca.pem", *flags, **more)  # noqa: E731
+        log_in = lambda *flags, **more: dev.lapse(
+            "login",
+            f"127.0.0.1:{self.cluster.login_ports[0]}",
+            "--issuer",
+            "corp",
+            "--trust",
+            self.cluster.pki.dir / "ca.pem",
+            *flags,
+            **more,
+        )  # noqa: E731
         with alone(), socket.create_server(("127.0.0.1", 7404)):
             self.assertIn("You are user:dev21", log_in())
             self.assertIn("port 7404 on this machine is in use", log_in("--port", 7404, code=4))
@@ -184,8 +275,13 @@ rules:
         grant = dev.lapse(*REQUEST).strip()
         dba = self.person("dba11", ["dba"])
         dba.log_in("--issuer", "corp")
-        files = [next(dba.home.glob(f"lapse/login-*/{name}.pem")).read_bytes() for name in ("authorities", "key", "certificate")]
-        channel = self.enterContext(grpc.secure_channel(self.cluster.nodes[0].endpoint, grpc.ssl_channel_credentials(*files)))
+        files = [
+            next(dba.home.glob(f"lapse/login-*/{name}.pem")).read_bytes()
+            for name in ("authorities", "key", "certificate")
+        ]
+        channel = self.enterContext(
+            grpc.secure_channel(self.cluster.nodes[0].endpoint, grpc.ssl_channel_credentials(*files))
+        )
         grants, cluster = services("Grants").GrantsStub(channel), services("Cluster").ClusterStub(channel)
         events = grants.Watch(messages("grants").WatchRequest(snapshot=True), timeout=WAIT_TIMEOUT_S)
         self.assertTrue(any(each.HasField("snapshot_end") for each in events))
@@ -197,7 +293,10 @@ rules:
                 return None
             except grpc.RpcError as error:
                 return error
-        self.assertEqual(eventually("calls on the connection are rejected", refused).code(), grpc.StatusCode.UNAVAILABLE)
+
+        self.assertEqual(
+            eventually("calls on the connection are rejected", refused).code(), grpc.StatusCode.UNAVAILABLE
+        )
         with self.assertRaises(grpc.RpcError):
             grants.Approve(message("Grants", "Approve")(grant_id=grant, request_id="too late"))
         self.assertIn("PENDING", dev.lapse("get", grant))
@@ -209,10 +308,25 @@ rules:
         dev.log_in("--issuer", "corp")
         certificate = next(dev.home.glob("lapse/login-*/certificate.pem"))
         # The program runs through six renewals, so that it outlives the initial certificate and its successor.
-        program = f"for i in 1 2 3 4 5 6; do was=$(cat {certificate}); while [ \"$was\" = \"$(cat {certificate})\" ]; do sleep 0.1; done; done"
+        program = f'for i in 1 2 3 4 5 6; do was=$(cat {certificate}); while [ "$was" = "$(cat {certificate})" ]; do sleep 0.1; done; done'
         with ThreadPoolExecutor() as threads:
-            done = threads.submit(dev.lapse, "run", "--resource", "db/prod/long", "--action", "write", "--duration", "10m", "--reason", "release 4.2",
-                                  "--", "sh", "-c", program, timeout=WAIT_TIMEOUT_S)
+            done = threads.submit(
+                dev.lapse,
+                "run",
+                "--resource",
+                "db/prod/long",
+                "--action",
+                "write",
+                "--duration",
+                "10m",
+                "--reason",
+                "release 4.2",
+                "--",
+                "sh",
+                "-c",
+                program,
+                timeout=WAIT_TIMEOUT_S,
+            )
             pending = ("list", "--resource", "db/prod/long", "--state", "PENDING", "--output", "id")
             grant = eventually("the request is pending", lambda: self.cluster.said("oncall", *pending).strip())
             self.cluster.said("oncall", "approve", grant)
@@ -241,8 +355,13 @@ rules:
             while not over.wait(0.005):
                 if len(held) == held.maxlen:
                     held.popleft().close()
-                held.append(socket.create_connection(("127.0.0.1", self.cluster.login_ports[0]), source_address=("127.0.0.2", 0)))
-                held[-1].send(b"\x16\x03\x01"[:len(held) % 2 * 3])
+                held.append(
+                    socket.create_connection(
+                        ("127.0.0.1", self.cluster.login_ports[0]), source_address=("127.0.0.2", 0)
+                    )
+                )
+                held[-1].send(b"\x16\x03\x01"[: len(held) % 2 * 3])
+
         with ThreadPoolExecutor() as threads:
             attempts = threads.submit(open_idle_connections)
             try:
@@ -263,7 +382,20 @@ rules:
         self.person("dev35").log_in("--issuer", "corp")
         self.issuer.slow_s = 1
         self.addCleanup(setattr, self.issuer, "slow_s", 0)
-        request = run("openssl", "req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "/dev/null", "-subj", "/").stdout
+        request = run(
+            "openssl",
+            "req",
+            "-new",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-keyout",
+            "/dev/null",
+            "-subj",
+            "/",
+        ).stdout
         issuer = {"issuer": "corp", "request": "".join(request.splitlines()[1:-1])}
         code = {"code": "made up", "code_verifier": "x" * 43, "redirect_uri": "http://127.0.0.1:7404/"}
         head = "POST /lapse.v1.Authentication/{} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n"
@@ -272,7 +404,9 @@ rules:
         async def ask(address, method, body):
             while True:
                 with contextlib.suppress(OSError, asyncio.IncompleteReadError):
-                    reader, writer = await asyncio.open_connection("127.0.0.1", self.cluster.login_ports[0], ssl=trust, local_addr=(address, 0))
+                    reader, writer = await asyncio.open_connection(
+                        "127.0.0.1", self.cluster.login_ports[0], ssl=trust, local_addr=(address, 0)
+                    )
                     while True:
                         writer.write((head.format(method, len(body)) + body).encode())
                         response = await reader.readuntil(b"\r\n\r\n")
@@ -281,14 +415,19 @@ rules:
                             refused.add(address)
 
         async def log_in_under_load():
-            shown = [asyncio.create_task(ask(f"127.0.1.{n}", "LogIn", json.dumps(issuer | code))) for n in range(1, 151)]
-            shown += [asyncio.create_task(ask(f"127.0.2.{n}", "BeginDevice", json.dumps(issuer))) for n in range(1, 151)]
+            shown = [
+                asyncio.create_task(ask(f"127.0.1.{n}", "LogIn", json.dumps(issuer | code))) for n in range(1, 151)
+            ]
+            shown += [
+                asyncio.create_task(ask(f"127.0.2.{n}", "BeginDevice", json.dumps(issuer))) for n in range(1, 151)
+            ]
             await asyncio.to_thread(eventually, "most have shown one", lambda: len(refused) > 100)
             try:
                 return await asyncio.to_thread(self.person("dev36").log_in, "--issuer", "corp")
             finally:
                 for task in shown:
                     task.cancel()
+
         self.assertIn("You are user:dev36", asyncio.run(log_in_under_load()))
 
     def test_login_port_returns_errors_in_the_api_format(self):
@@ -300,6 +439,7 @@ rules:
             connection.request("POST", "/lapse.v1.Authentication/" + method, "{", {"Content-Type": "application/json"})
             response = connection.getresponse()
             return response.status, json.load(response)["code"]
+
         self.assertEqual(ask("LogIn"), (400, "invalid_argument"))
         self.assertEqual(ask("Nothing"), (404, "unimplemented"))
 
@@ -364,7 +504,14 @@ rules:
         boss = self.person("boss", home="the-boss")
         boss.log_in("--issuer", "corp", code=REFUSED)
         account = re.search(r"your account at (\S+) is (sub-boss)", said("operator", "why", "user:boss"))
-        self.assertIn("sub-boss", next(line for line in self.cluster.nodes[0].log().splitlines() if "login refused" in line and "sub-boss" in line))
+        self.assertIn(
+            "sub-boss",
+            next(
+                line
+                for line in self.cluster.nodes[0].log().splitlines()
+                if "login refused" in line and "sub-boss" in line
+            ),
+        )
         said("operator", "account", "add", "user:boss", *account.groups())
         boss.log_in("--issuer", "corp")
         self.assertIn("operator", boss.lapse("whoami"))
@@ -372,15 +519,22 @@ rules:
         self.assertIn("already in use", impostor.log_in("--issuer", "corp", code=REFUSED))
 
         # The operator added the account by mistake.
-        self.assertRegex(said("operator", "account", "list", "user:boss"), r"user:boss +corp +sub-boss +user:boss .* added")
+        self.assertRegex(
+            said("operator", "account", "list", "user:boss"), r"user:boss +corp +sub-boss +user:boss .* added"
+        )
         said("operator", "account", "remove", "corp", "sub-boss", "--reason", "a mistake")
         self.assertIn("log in again", boss.lapse("list", code=ENDED))
 
     def test_existing_certificate_links_the_login_to_the_same_user(self):
         certificate, key, _ = self.cluster.pki.files("oncall")
         oncall = self.person("jane")
-        self.assertIn("--with-certificate requires --cert", oncall.log_in("--issuer", "corp", "--with-certificate", code=None))
-        self.assertIn("You are user:oncall", oncall.log_in("--issuer", "corp", "--with-certificate", "--cert", certificate, "--key", key))
+        self.assertIn(
+            "--with-certificate requires --cert", oncall.log_in("--issuer", "corp", "--with-certificate", code=None)
+        )
+        self.assertIn(
+            "You are user:oncall",
+            oncall.log_in("--issuer", "corp", "--with-certificate", "--cert", certificate, "--key", key),
+        )
         self.assertIn("You are user:oncall", oncall.log_in("--issuer", "corp"))
         self.cluster.said("operator", "account", "remove", "corp", "sub-jane")
 
@@ -395,7 +549,10 @@ rules:
         self.assertIn("lapse account move", refused.stderr)
         ids = self.cluster.dir / "ids.csv"
         ids.write_text("sub-dev77,sub-jane.doe\n")
-        self.assertIn("1 account of oldcorp moved to newcorp", self.cluster.lapse("operator", "account", "move", "oldcorp", "newcorp", "--ids", ids, code=9).stdout)
+        self.assertIn(
+            "1 account of oldcorp moved to newcorp",
+            self.cluster.lapse("operator", "account", "move", "oldcorp", "newcorp", "--ids", ids, code=9).stdout,
+        )
         new.people["jane.doe"] = {"preferred_username": "jane.doe", "groups": []}
         new.person = "jane.doe"
         self.assertIn("You are user:dev77", dev.log_in("--issuer", "newcorp"))
@@ -412,7 +569,11 @@ rules:
         issuer = self.enterContext(Issuer())
         issuer.name, when = "jobs", [{"claim": "repository_owner", "pattern": "shop"}]
         anybody = {"name": "shop", "when": when, "identity": "ci/{repository/}"}
-        release = {"name": "release", "when": [*when, {"claim": "repository", "pattern": "shop/release"}], "identity": "ci/shop/release"}
+        release = {
+            "name": "release",
+            "when": [*when, {"claim": "repository", "pattern": "shop/release"}],
+            "identity": "ci/shop/release",
+        }
         self.cluster.apply_issuer(issuer, issuer="jobs", person=None, workloads=[anybody])
         self.assertIn("a workload rule with the full name", self.job(issuer, "chosen", **claims)[1])
         self.cluster.apply_issuer(issuer, issuer="jobs", person=None, workloads=[release, anybody])
@@ -420,7 +581,9 @@ rules:
 
     def test_when_an_operator_is_compromised_login_settings_are_restored(self):
         self.cluster.apply_issuer(self.issuer, issuer="backdoor")
-        self.assertIn("lapse issuer remove backdoor --accounts", self.cluster.said("operator", "audit", "undo", "user:operator"))
+        self.assertIn(
+            "lapse issuer remove backdoor --accounts", self.cluster.said("operator", "audit", "undo", "user:operator")
+        )
         self.cluster.said("operator", "issuer", "remove", "backdoor", "--accounts")
         self.assertNotIn("backdoor", self.cluster.said("operator", "audit", "undo", "user:operator"))
 
@@ -436,8 +599,12 @@ rules:
             self.assertRegex(said, f"node 1: {words}")
             self.assertIn("--yes", said)
             self.assertNotIn("wrong", self.cluster.said("operator", "issuer", "list"))
+
         refuses("http://127.0.0.1:1", "cannot query issuer wrong")
-        self.assertIn("logins through it would fail", self.cluster.said("operator", "apply", file, "--reason", "as a folder", code=5))
+        self.assertIn(
+            "logins through it would fail",
+            self.cluster.said("operator", "apply", file, "--reason", "as a folder", code=5),
+        )
         refuses(f"{issuer.url}/", "issuer wrong identifies itself as")
         issuer.refuses = "invalid_client"
         refuses(issuer.url, "issuer wrong rejected this cluster")
@@ -463,33 +630,51 @@ rules:
         thief.lapse("whoami", code=64)
         person = self.person("dev33")
         person.log_in("--issuer", "corp")
-        self.assertIn("by ci ended", self.cluster.said("operator", "logout", "--issuer", "ci", "--reason", "made-up repositories"))
-        self.assertIn("has no logins", self.cluster.said("operator", "logout", "--issuer", "ci", "--reason", "once more", code=3))
+        self.assertIn(
+            "by ci ended", self.cluster.said("operator", "logout", "--issuer", "ci", "--reason", "made-up repositories")
+        )
+        self.assertIn(
+            "has no logins", self.cluster.said("operator", "logout", "--issuer", "ci", "--reason", "once more", code=3)
+        )
         self.assertIn("log in again", job.lapse("whoami", code=REFUSED))
         person.lapse("whoami")
 
     def job(self, issuer, what, **claims):
         """Logs in with a token that has these claims. Returns the workload and the output of `lapse login`."""
         job = Person(self.cluster, what)
-        return job, job.log_in("--issuer", issuer.name, "--token-file", "-", input=issuer.job_token(f"sub-{what}", **claims), code=None)
+        return job, job.log_in(
+            "--issuer", issuer.name, "--token-file", "-", input=issuer.job_token(f"sub-{what}", **claims), code=None
+        )
 
     def test_restarted_pod_keeps_its_login(self):
         """Uses the command in dist/kubernetes/web.yaml. Only the state directory and the token survive a container restart."""
         pod = Person(self.cluster, "restarted")
-        (pod.home / "token").write_text(self.issuer.job_token("sub-pod", repository="shop/pod", repository_owner="shop"))
+        (pod.home / "token").write_text(
+            self.issuer.job_token("sub-pod", repository="shop/pod", repository_owner="shop")
+        )
         command = re.search(r"- \|\n(.*?)startupProbe", (ROOT / "dist/kubernetes/web.yaml").read_text(), re.S)[1]
-        for there, here in {"lapse login login.example.com": f"{LAPSE} login 127.0.0.1:{self.cluster.login_ports[0]} --issuer ci --trust {self.cluster.pki.dir}/ca.pem",
-                            "/run/secrets/lapse/token": f"{pod.home}/token", "sleep 300": "break", "sleep 5": "exit 1"}.items():
+        for there, here in {
+            "lapse login login.example.com": f"{LAPSE} login 127.0.0.1:{self.cluster.login_ports[0]} --issuer ci --trust {self.cluster.pki.dir}/ca.pem",
+            "/run/secrets/lapse/token": f"{pod.home}/token",
+            "sleep 300": "break",
+            "sleep 5": "exit 1",
+        }.items():
             self.assertIn(there, command)
             command = command.replace(there, here)
         logins = []
         for _ in range(2):
-            self.assertIn("You are spiffe://example.org/ci/shop/pod", run("sh", "-c", command, env=pod.environment()).stdout)
+            self.assertIn(
+                "You are spiffe://example.org/ci/shop/pod", run("sh", "-c", command, env=pod.environment()).stdout
+            )
             logins += pod.lapse("logins", "--output", "id").splitlines()
         state = next(pod.home.glob("lapse/login-*"))
-        (state / "key.pem").rename(state / "key.new.pem")  # Simulates a container that was killed before the first response arrived.
+        (state / "key.pem").rename(
+            state / "key.new.pem"
+        )  # Simulates a container that was killed before the first response arrived.
         (state / "login.json").unlink()
-        self.assertIn("You are spiffe://example.org/ci/shop/pod", run("sh", "-c", command, env=pod.environment()).stdout)
+        self.assertIn(
+            "You are spiffe://example.org/ci/shop/pod", run("sh", "-c", command, env=pod.environment()).stdout
+        )
         self.assertEqual([*logins, *pod.lapse("logins", "--output", "id").splitlines()], logins[:1] * 3)
 
     def test_rule_can_allow_a_token_to_replace_its_key_and_end_the_previous_login(self):
@@ -509,25 +694,49 @@ rules:
         github, kubernetes = (self.enterContext(Issuer()) for _ in range(2))
         for issuer, name in (github, "github"), (kubernetes, "kubernetes"):
             issuer.name, file = name, self.cluster.dir / f"{name}.yaml"
-            file.write_text(re.sub("url: .*", f"url: {issuer.url}", documents.block("docs/guides/single-sign-on.md", f"issuer: {name}")))
+            file.write_text(
+                re.sub(
+                    "url: .*", f"url: {issuer.url}", documents.block("docs/guides/single-sign-on.md", f"issuer: {name}")
+                )
+            )
             self.cluster.said("operator", "issuer", "apply", file)
         self.cluster.said("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/k8s/*", "requester", "--yes")
 
-        run = {"repository": "shop/web", "repository_owner": "shop", "environment": "production", "ref": "refs/heads/main"}
-        self.assertEqual(self.job(github, "release", **run)[0].lapse("whoami", "--output", "id").strip(), f"spiffe://{DOMAIN}/ci/shop/web")
-        for what, claim, why in ("fans", {"repository_owner": "shop-fans"}, "no rule"), ("branch", {"environment": "test"}, "no rule"), \
-                ("climbs", {"repository": "../user/dev1"}, "cannot be used in a SPIFFE ID"):
+        run = {
+            "repository": "shop/web",
+            "repository_owner": "shop",
+            "environment": "production",
+            "ref": "refs/heads/main",
+        }
+        self.assertEqual(
+            self.job(github, "release", **run)[0].lapse("whoami", "--output", "id").strip(),
+            f"spiffe://{DOMAIN}/ci/shop/web",
+        )
+        for what, claim, why in (
+            ("fans", {"repository_owner": "shop-fans"}, "no rule"),
+            ("branch", {"environment": "test"}, "no rule"),
+            ("climbs", {"repository": "../user/dev1"}, "cannot be used in a SPIFFE ID"),
+        ):
             self.assertIn(why, self.job(github, what, **{**run, **claim})[1])
 
-        account = {"namespace": "shop", "serviceaccount": {"name": "cart", "uid": "1"}, "pod": {"name": "cart-7d9", "uid": "2"}}
+        account = {
+            "namespace": "shop",
+            "serviceaccount": {"name": "cart", "uid": "1"},
+            "pod": {"name": "cart-7d9", "uid": "2"},
+        }
         pod, _ = self.job(kubernetes, "pod", **{"kubernetes.io": account})
         self.assertEqual(pod.lapse("whoami", "--output", "id").strip(), f"spiffe://{DOMAIN}/k8s/shop/cart")
-        self.assertIn("no rule", self.job(kubernetes, "neighbour", **{"kubernetes.io": {**account, "namespace": "shop2"}})[1])
+        self.assertIn(
+            "no rule", self.job(kubernetes, "neighbour", **{"kubernetes.io": {**account, "namespace": "shop2"}})[1]
+        )
 
     def test_offline_operator_certificate_is_registered_and_its_expiry_is_reported(self):
         self.assertNotIn("offline", self.cluster.said("operator", "cluster", "status"))
         self.cluster.said("operator", "cluster", "register-certificate")
-        self.assertRegex(self.cluster.said("operator", "cluster", "status"), r"offline +user:operator's certificate expires 20\d\d-\d\d-\d\dT.* \(in ")
+        self.assertRegex(
+            self.cluster.said("operator", "cluster", "status"),
+            r"offline +user:operator's certificate expires 20\d\d-\d\d-\d\dT.* \(in ",
+        )
         dev = self.person("dev9")
         dev.log_in("--issuer", "corp")
         self.assertNotIn("offline", dev.lapse("cluster", "status"))
@@ -535,11 +744,13 @@ rules:
 
     def test_rule_requires_a_recent_and_strong_login(self):
         file = self.cluster.dir / "careful.yaml"
-        file.write_text("""
+        file.write_text(
+            """
 policy: careful
 rules:
   - {name: r, requesters: [group:careful], resources: [db/*], login: {within: 15m, by: [phr]}, approval: {automatic: true}}
-""")
+"""
+        )
         self.cluster.said("operator", "policy", "apply", file)
         self.addCleanup(self.cluster.said, "operator", "policy", "remove", "careful", "--last", "--reason", "a test")
         dev = self.person("dev13", ["careful"])
@@ -557,7 +768,11 @@ rules:
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
     def test_wrong_client_clock_is_reported(self):
-        for name, wrong, words in ("dev15", "+2h", "this machine's clock is ahead"), ("dev16", "-200s", "correct this machine's clock if it is behind"):
+        for name, wrong, words in ("dev15", "+2h", "this machine's clock is ahead"), (
+            "dev16",
+            "-200s",
+            "correct this machine's clock if it is behind",
+        ):
             dev = self.person(name)
             dev.machine = {"LD_PRELOAD": FAKETIME, "FAKETIME": wrong, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
             dev.log_in("--issuer", "corp")
@@ -612,6 +827,7 @@ class ThreeNodes(unittest.TestCase):
         def cut_off():
             for other in others:
                 other.kill()
+
         self.issuer.meanwhile = cut_off
         self.dev.lapse("whoami", "--timeout", "1s", code=None)
         self.assertFalse(tokens & set(self.issuer.refresh_tokens), "the issuer must have rotated the refresh token")

@@ -56,7 +56,10 @@ class Failover(unittest.TestCase):
     def wait_connected(self):
         self.cluster.wait_ready()
         statuses = lambda: map(self.cluster.try_status, self.cluster.nodes)  # noqa: E731
-        eventually("all nodes are connected", lambda: all(status and all(node.link != "unreachable" for node in status.nodes) for status in statuses()))
+        eventually(
+            "all nodes are connected",
+            lambda: all(status and all(node.link != "unreachable" for node in status.nodes) for status in statuses()),
+        )
 
     def serve_as(self, name):
         """Starts an HTTPS server with this certificate. Returns its address, and the list of paths that it is sent."""
@@ -65,6 +68,7 @@ class Failover(unittest.TestCase):
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_POST(self):
                 requests.append(self.path)
+
         server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(*self.cluster.pki.files(name)[:2])
@@ -84,14 +88,21 @@ class Failover(unittest.TestCase):
         self.dev.log_in()
         self.dev.lapse("whoami")
         before = login_file(self.dev, "certificate.pem").read_text()
-        signer, = (node for node in self.cluster.nodes if self.cluster.signer(node, "pem").read_text() in before)
+        (signer,) = (node for node in self.cluster.nodes if self.cluster.signer(node, "pem").read_text() in before)
         signer.kill()
         self.cluster.lapse("operator", "cluster", "remove-node", signer.id)
         self.cluster.nodes.remove(signer)
-        eventually("the removal is applied", lambda: all(
-            len(self.cluster.call("operator", "Cluster", "ListMembers", node).members) == 2 for node in self.cluster.nodes))
+        eventually(
+            "the removal is applied",
+            lambda: all(
+                len(self.cluster.call("operator", "Cluster", "ListMembers", node).members) == 2
+                for node in self.cluster.nodes
+            ),
+        )
         self.assertIn("user:dev1", self.dev.lapse("whoami", "--timeout", f"{WAIT_TIMEOUT_S}s"))
-        self.assertNotIn(self.cluster.signer(signer, "pem").read_text(), login_file(self.dev, "certificate.pem").read_text())
+        self.assertNotIn(
+            self.cluster.signer(signer, "pem").read_text(), login_file(self.dev, "certificate.pem").read_text()
+        )
 
         address, requests = self.serve_as(f"node{signer.id}")
         file = login_file(self.dev, "login.json")
@@ -106,7 +117,7 @@ class Failover(unittest.TestCase):
         for name, copy in zip(("certificate.pem", "key.pem"), self.cluster.pki.files("login")):
             copy.write_text(login_file(self.dev, name).read_text())
         chain = login_file(self.dev, "certificate.pem").read_text()
-        signer, = (node for node in self.cluster.nodes if self.cluster.signer(node, "pem").read_text() in chain)
+        (signer,) = (node for node in self.cluster.nodes if self.cluster.signer(node, "pem").read_text() in chain)
         signer.kill()
         self.cluster.nodes.remove(signer)
 
@@ -117,6 +128,7 @@ class Failover(unittest.TestCase):
         def open_watch():
             watch = self.cluster.watch("login", self.cluster.leader(), progress_ms=500)
             return watch if is_delivering(watch) else None
+
         watch = eventually("the watch is open", open_watch)
         self.cluster.lapse("operator", "cluster", "remove-node", signer.id)
         eventually("the watch ends", lambda: not is_delivering(watch))
@@ -124,8 +136,12 @@ class Failover(unittest.TestCase):
 
     def test_logins_and_renewals_continue_when_the_known_node_is_frozen_partitioned_or_killed(self):
         self.start_cluster()
-        self.cluster.apply_issuer(self.issuer, issuer="ci", person=None, workloads=[
-            {"name": "all", "when": [{"claim": "sub", "pattern": "*"}], "identity": "ci/job"}])
+        self.cluster.apply_issuer(
+            self.issuer,
+            issuer="ci",
+            person=None,
+            workloads=[{"name": "all", "when": [{"claim": "sub", "pattern": "*"}], "identity": "ci/job"}],
+        )
         first, job = self.cluster.nodes[0], Person(self.cluster, "job")
 
         def log_in_job(name):
@@ -144,18 +160,46 @@ class Failover(unittest.TestCase):
         self.dev.log_in()
         log_in_job("first")
         port = free_ports(1)[0]
-        console = Process("console", self.cluster.dir, "env", f"RUNTIME_DIRECTORY={self.dev.home}", LAPSE, "console", "--listen", f"127.0.0.1:{port}",
-                          "--public", "https://console.example.org", "--login", self.addresses[0], "--trust", self.cluster.pki.dir / "ca.pem").start()
+        console = Process(
+            "console",
+            self.cluster.dir,
+            "env",
+            f"RUNTIME_DIRECTORY={self.dev.home}",
+            LAPSE,
+            "console",
+            "--listen",
+            f"127.0.0.1:{port}",
+            "--public",
+            "https://console.example.org",
+            "--login",
+            self.addresses[0],
+            "--trust",
+            self.cluster.pki.dir / "ca.pem",
+        ).start()
         self.addCleanup(console.stop)
         eventually("the console is ready", lambda: "the console is ready" in console.log())
 
-        for fault, begin, repair in ("frozen", first.pause, first.resume), ("partitioned", partition, lambda: self.deny("")), ("killed", first.kill, None):
+        for fault, begin, repair in (
+            ("frozen", first.pause, first.resume),
+            ("partitioned", partition, lambda: self.deny("")),
+            ("killed", first.kill, None),
+        ):
             with self.subTest(fault):
                 begin()
                 self.wait_for_leader_among(self.cluster.nodes[1:])
-                with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_TIMEOUT_S)) as browser:
-                    browser.request("POST", "/console/login", "{}", {
-                        "Host": "console.example.org", "Origin": "https://console.example.org", "Content-Type": "application/json"})
+                with contextlib.closing(
+                    http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_TIMEOUT_S)
+                ) as browser:
+                    browser.request(
+                        "POST",
+                        "/console/login",
+                        "{}",
+                        {
+                            "Host": "console.example.org",
+                            "Origin": "https://console.example.org",
+                            "Content-Type": "application/json",
+                        },
+                    )
                     self.assertIn(self.issuer.url, browser.getresponse().read().decode())
                 prefer_first_node(self.dev)
                 self.assertIn("user:dev1", renew(self.dev))
@@ -168,8 +212,18 @@ class Failover(unittest.TestCase):
                 self.wait_connected()
 
         newcomer = Person(self.cluster, "newcomer")
-        self.assertIn("ci/job", newcomer.lapse("login", ",".join(self.addresses), "--trust", self.cluster.pki.dir / "ca.pem", "--token-file", "-",
-                                               input=self.issuer.job_token("newcomer")))
+        self.assertIn(
+            "ci/job",
+            newcomer.lapse(
+                "login",
+                ",".join(self.addresses),
+                "--trust",
+                self.cluster.pki.dir / "ca.pem",
+                "--token-file",
+                "-",
+                input=self.issuer.job_token("newcomer"),
+            ),
+        )
 
         self.cluster.nodes[1].kill()
         eventually("node 3 has lost its quorum", lambda: not self.cluster.nodes[2].is_ready())
@@ -178,7 +232,10 @@ class Failover(unittest.TestCase):
             self.assertRegex(error, rf"{address}(, [\d.:]+)?: {reason}")
 
     def wait_for_leader_among(self, nodes):
-        eventually("the other nodes have a leader", lambda: any(status and status.state == "leader" for status in map(self.cluster.try_status, nodes)))
+        eventually(
+            "the other nodes have a leader",
+            lambda: any(status and status.state == "leader" for status in map(self.cluster.try_status, nodes)),
+        )
 
     def kill_calling_node(self):
         """Kills the node that is waiting for the provider's token endpoint."""
@@ -193,7 +250,11 @@ class Failover(unittest.TestCase):
         self.wait_connected()
 
     def test_a_node_dies_after_it_has_used_a_code_or_a_refresh_token(self):
-        self.start_cluster(lambda cluster: cluster.settings.update({"listen-advertise-client": lambda node: f"localhost:{node.client_port}"}))
+        self.start_cluster(
+            lambda cluster: cluster.settings.update(
+                {"listen-advertise-client": lambda node: f"localhost:{node.client_port}"}
+            )
+        )
         self.victims = queue.Queue()
         self.issuer.requests.clear()
         self.issuer.meanwhile = self.kill_calling_node
@@ -224,15 +285,18 @@ class Failover(unittest.TestCase):
 
     def test_a_learned_address_must_present_a_node_certificate_or_one_for_the_given_name(self):
         """The user gives the name localhost. Only the certificate that nodes 1 and 2 share is valid for it."""
+
         def prepare(cluster):
             def make():
                 LoginCluster.make(cluster)
                 cluster.pki.issue("shared", "web/login", ["localhost"])
                 cluster.pki.issue("own", "lapse/node/3", ["127.0.0.1"])
                 cluster.pki.issue("impostor", "web/impostor", ["127.0.0.1"])
+
             cluster.make = make
             for i, setting in enumerate(("login-certificate", "login-key")):
                 cluster.settings[setting] = lambda node, i=i: cluster.pki.files("own" if node.id == 3 else "shared")[i]
+
         self.start_cluster(prepare)
         self.cluster.login_host = "localhost"
         self.dev.log_in()

@@ -36,8 +36,17 @@ class Company(LoginCluster):
     def __init__(self, **options):
         def of_node(name):
             return lambda node: self.machine(f"lapse{node.id}") / name
-        super().__init__(settings={"tls-certificate": of_node("node.pem"), "tls-key": of_node("node.key"), "tls-ca-file": of_node("authorities.pem"),
-                                   "login-signer": of_node("login-signer.pem"), "login-signer-key": of_node("login-signer.key")}, **options)
+
+        super().__init__(
+            settings={
+                "tls-certificate": of_node("node.pem"),
+                "tls-key": of_node("node.key"),
+                "tls-ca-file": of_node("authorities.pem"),
+                "login-signer": of_node("login-signer.pem"),
+                "login-signer-key": of_node("login-signer.key"),
+            },
+            **options,
+        )
 
     def machine(self, name):
         return self.dir / "machines" / name / "etc" / "lapse"
@@ -52,8 +61,13 @@ class Company(LoginCluster):
         self.machine("backup").mkdir(parents=True)
         for node in self.nodes:
             self.machine(f"lapse{node.id}").mkdir(parents=True)
-            for there, here in (("node.pem", f"node{node.id}.pem"), ("node.key", f"node{node.id}.key"), ("authorities.pem", "ca.pem"),
-                                ("login-signer.pem", f"login-signer-{node.id}.pem"), ("login-signer.key", f"login-signer-{node.id}.key")):
+            for there, here in (
+                ("node.pem", f"node{node.id}.pem"),
+                ("node.key", f"node{node.id}.key"),
+                ("authorities.pem", "ca.pem"),
+                ("login-signer.pem", f"login-signer-{node.id}.pem"),
+                ("login-signer.key", f"login-signer-{node.id}.key"),
+            ):
                 shutil.copy(self.pki.dir / here, self.machine(f"lapse{node.id}") / there)
 
     def follow(self, heading, *steps, page=PAGE):
@@ -62,7 +76,13 @@ class Company(LoginCluster):
         environment |= {"MACHINES": str(self.dir / "machines"), "PATH": f"{self.dir}/bin:{environment['PATH']}"}
         for i, block in enumerate(documents.blocks(page, heading=heading), 1):
             if not steps or i in steps:
-                run("bash", "-euc", block.replace("./run.sh", "run.sh").replace(" --passphrase", ""), cwd=self.dir, env=environment)
+                run(
+                    "bash",
+                    "-euc",
+                    block.replace("./run.sh", "run.sh").replace(" --passphrase", ""),
+                    cwd=self.dir,
+                    env=environment,
+                )
 
     def certificates(self, name):
         """Returns the certificates in the file pki/NAME, each without line breaks."""
@@ -92,10 +112,13 @@ class Renewal(unittest.TestCase):
     def wait_given(self, cluster, *expected):
         """Waits until a login at any node returns these CA certificates and a certificate from that node's current signer."""
         for node in cluster.nodes:
+
             def attempt():
                 login = self.newcomer(cluster, node)
-                return (certificates((login / "authorities.pem").read_text()) == list(expected) and
-                        certificates((login / "certificate.pem").read_text())[1:] == cluster.certificates(f"login-signer-{node.id}.pem"))
+                return certificates((login / "authorities.pem").read_text()) == list(expected) and certificates(
+                    (login / "certificate.pem").read_text()
+                )[1:] == cluster.certificates(f"login-signer-{node.id}.pem")
+
             eventually(f"node {node.id} serves the certificates in its files", attempt)
 
     def test_cas_are_replaced_without_interrupting_logins(self):
@@ -127,28 +150,43 @@ class Renewal(unittest.TestCase):
             cluster.pki.issue("oncall", "user/oncall")
             cluster.said("oncall", "whoami")
             cluster.follow("## An operator's certificate is stolen", 4, page="docs/operations/incidents.md")
-            eventually("the nodes reject the revoked certificate", lambda: "refused the handshake" in cluster.lapse("oncall", "whoami", "--timeout", "2s", code=None).stderr)
+            eventually(
+                "the nodes reject the revoked certificate",
+                lambda: "refused the handshake"
+                in cluster.lapse("oncall", "whoami", "--timeout", "2s", code=None).stderr,
+            )
             self.wait_given(cluster, new, fresh)
 
-            files = {f"LAPSE_{name}": str(cluster.machine("backup") / file)
-                     for name, file in {"CERTIFICATE": "backup.pem", "KEY": "backup.key", "AUTHORITIES": "ca.pem"}.items()}
+            files = {
+                f"LAPSE_{name}": str(cluster.machine("backup") / file)
+                for name, file in {"CERTIFICATE": "backup.pem", "KEY": "backup.key", "AUTHORITIES": "ca.pem"}.items()
+            }
             run(LAPSE, "cluster", "backup", cluster.dir / "lapse.backup", env=cluster.environment("operator") | files)
             self.assertEqual([node.starts for node in cluster.nodes], [1, 1, 1])
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
     def test_expiring_signer_is_reported_until_it_is_renewed(self):
         with LoginCluster() as cluster:
-            node, days_left = cluster.nodes[0], lambda: cluster.nodes[0].metric("lapse_node_certificates_remaining_seconds") / 86400
+            node, days_left = (
+                cluster.nodes[0],
+                lambda: cluster.nodes[0].metric("lapse_node_certificates_remaining_seconds") / 86400,
+            )
 
             def renew(*clock):
                 for suffix in "pem", "key":
                     cluster.signer(node, suffix).unlink()
                 run(*clock, LAPSE, "pki", "login-signer", node.id, "--dir", cluster.pki.dir)
+
             eventually("no certificate expires soon", lambda: days_left() > 360)
             renew("env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=-355d")
             eventually("the metric shows the approaching expiry", lambda: 0 < days_left() < 11)
-            eventually("the log names the file", lambda: any(
-                "this node's certificate expires soon" in line and str(cluster.signer(node, "pem")) in line for line in node.log().splitlines()))
+            eventually(
+                "the log names the file",
+                lambda: any(
+                    "this node's certificate expires soon" in line and str(cluster.signer(node, "pem")) in line
+                    for line in node.log().splitlines()
+                ),
+            )
             renew()
             eventually("the metric shows the renewed certificate", lambda: days_left() > 360)
 

@@ -43,8 +43,12 @@ class Tutorial(unittest.TestCase):
         for _ in range(3):
             reader.does("lapse pki login-signer")
         settings = documents.block(PAGE, "[listen]", "signer-key")
-        for there, here in {"0.0.0.0:7403": f"127.0.0.1:{self.port}", "/etc/lapse/login-signer.": f"{self.pki}/login-signer-1.",
-                            "/etc/lapse/login.": f"{self.pki}/node1.", "lapse1.example.org:7400,lapse2.example.org:7400,lapse3.example.org:7400": reader.endpoints}.items():
+        for there, here in {
+            "0.0.0.0:7403": f"127.0.0.1:{self.port}",
+            "/etc/lapse/login-signer.": f"{self.pki}/login-signer-1.",
+            "/etc/lapse/login.": f"{self.pki}/node1.",
+            "lapse1.example.org:7400,lapse2.example.org:7400,lapse3.example.org:7400": reader.endpoints,
+        }.items():
             self.assertIn(there, settings)
             settings = settings.replace(there, here)
         with open(reader.dir / "cluster/node1.conf", "a") as config:
@@ -67,7 +71,9 @@ class Tutorial(unittest.TestCase):
             reader.does("lapse cluster roles set")
         for name in "github.yaml", "kubernetes.yaml":
             (reader.work / name).write_text(documents.block(PAGE, f"issuer: {name.removesuffix('.yaml')}"))
-            reader.shell("operator", f"lapse issuer apply {name} --yes")  # The providers of these issuers are not reachable from the test.
+            reader.shell(
+                "operator", f"lapse issuer apply {name} --yes"
+            )  # The providers of these issuers are not reachable from the test.
 
     def person(self, command, name="dev1", code=0):
         """Runs the command as a user who has only the `lapse` program and no configuration."""
@@ -78,8 +84,16 @@ class Tutorial(unittest.TestCase):
         command = command.replace("login.example.com", f"127.0.0.1:{self.port} --trust {self.pki}/ca.pem")
         kept = {key: value for key, value in self.reader.env.items() if not key.startswith("LAPSE_")}
         with alone():
-            done = run("bash", "-c", command, check=False, env=kept | {"XDG_CONFIG_HOME": str(home), "BROWSER": str(self.reader.dir / "browser")})
-        self.assertIn(done.returncode, (done.returncode if code is None else code,), f"{command}\n{done.stdout}{done.stderr}")
+            done = run(
+                "bash",
+                "-c",
+                command,
+                check=False,
+                env=kept | {"XDG_CONFIG_HOME": str(home), "BROWSER": str(self.reader.dir / "browser")},
+            )
+        self.assertIn(
+            done.returncode, (done.returncode if code is None else code,), f"{command}\n{done.stdout}{done.stderr}"
+        )
         return done.stdout + done.stderr
 
     def admit_users(self):

@@ -47,10 +47,24 @@ class Movers(unittest.TestCase):
         (cluster.dir / "agent.conf").write_text(
             f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
             f"[point]\nid = orders\nscope = db/*\nlease-ms = 60000\ntermination = sessions\nstate-directory = {cluster.dir}/agent\n"
-            f"[http]\nlisten = 127.0.0.1:{agent_port}\n")
-        self.addCleanup(Process("agent", cluster.dir, LAPSE, "agent", "--config", cluster.dir / "agent.conf").start().stop)
-        proxy = Process("proxy", cluster.dir, "env", f"LAPSE_AGENT=http://127.0.0.1:{agent_port}", sys.executable, ROOT / "docs/examples/tcp_proxy.py",
-                        self.port, "127.0.0.1", self.target.port, "db/prod/orders", *cluster.pki.files("node1")).start()
+            f"[http]\nlisten = 127.0.0.1:{agent_port}\n"
+        )
+        self.addCleanup(
+            Process("agent", cluster.dir, LAPSE, "agent", "--config", cluster.dir / "agent.conf").start().stop
+        )
+        proxy = Process(
+            "proxy",
+            cluster.dir,
+            "env",
+            f"LAPSE_AGENT=http://127.0.0.1:{agent_port}",
+            sys.executable,
+            ROOT / "docs/examples/tcp_proxy.py",
+            self.port,
+            "127.0.0.1",
+            self.target.port,
+            "db/prod/orders",
+            *cluster.pki.files("node1"),
+        ).start()
         self.addCleanup(proxy.stop, signal.SIGKILL)
         eventually("the agent is ready", lambda: fetch(agent_port, "/readyz")[0] == 200)
 
@@ -61,8 +75,19 @@ class Movers(unittest.TestCase):
         return path
 
     def request(self, person, resource):
-        return person.lapse("request", "--resource", resource, "--action", "connect", "--duration", "1h", "--reason", "a slow query",
-                            "--output", "id").strip()
+        return person.lapse(
+            "request",
+            "--resource",
+            resource,
+            "--action",
+            "connect",
+            "--duration",
+            "1h",
+            "--reason",
+            "a slow query",
+            "--output",
+            "id",
+        ).strip()
 
     def connected_member(self, name):
         """Creates a member of the group, with a grant and a connection under that grant."""
@@ -79,7 +104,9 @@ class Movers(unittest.TestCase):
         context = ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem")
         context.load_cert_chain(login / "certificate.pem", login / "key.pem")
         try:
-            client = context.wrap_socket(socket.create_connection(("127.0.0.1", self.port), WAIT_TIMEOUT_S), server_hostname="localhost")
+            client = context.wrap_socket(
+                socket.create_connection(("127.0.0.1", self.port), WAIT_TIMEOUT_S), server_hostname="localhost"
+            )
         except OSError:
             return None
         self.addCleanup(client.close)
@@ -89,10 +116,19 @@ class Movers(unittest.TestCase):
         for person in people:
             self.issuer.people[person.name]["groups"] = groups
         for person in people:
-            eventually(f"{person.name} has renewed", lambda person=person: ("group:dba" in person.lapse("logins", "--output", "json")) == ("dba" in groups))
+            eventually(
+                f"{person.name} has renewed",
+                lambda person=person: ("group:dba" in person.lapse("logins", "--output", "json")) == ("dba" in groups),
+            )
 
     def held(self):
-        return {hold["name"]: hold["people"] for hold in map(json.loads, self.cluster.said("auditor", "lifecycle", "show", "--holds", "--output", "json").splitlines())}
+        return {
+            hold["name"]: hold["people"]
+            for hold in map(
+                json.loads,
+                self.cluster.said("auditor", "lifecycle", "show", "--holds", "--output", "json").splitlines(),
+            )
+        }
 
     def follow(self, block):
         """Runs the given code block of the document."""
@@ -112,8 +148,15 @@ class Movers(unittest.TestCase):
         self.assertIsNone(self.connect(first))
         self.assertRegex(first.lapse("get", first.grant), r"(?s)REVOKED.*reason +user:dba1 is no longer in group:dba")
         self.assertIn("ACTIVE", first.lapse("get", logs))
-        eventually("the receipt has arrived", lambda: "1 enforced" in self.cluster.lapse("operator", "barrier", first.grant, code=None).stdout)
-        eventually("the audit log has the basis", lambda: '"group":"group:dba"' in lapse_output("auditor", "audit", "query", "--type", "REVOKED", "--output", "json"))
+        eventually(
+            "the receipt has arrived",
+            lambda: "1 enforced" in self.cluster.lapse("operator", "barrier", first.grant, code=None).stdout,
+        )
+        eventually(
+            "the audit log has the basis",
+            lambda: '"group":"group:dba"'
+            in lapse_output("auditor", "audit", "query", "--type", "REVOKED", "--output", "json"),
+        )
         self.assertIn("no longer in group:dba", lapse_output("auditor", "evidence", first.grant))
 
         self.move(["staff"], *others)
@@ -122,14 +165,19 @@ class Movers(unittest.TestCase):
         eventually("the metric counts the hold", lambda: self.cluster.nodes[0].metric("lapse_holds") == 1)
         eventually("the chat receives the hold", lambda: "lapse lifecycle show group:dba" in str(self.chat.events()))
         self.cluster.lapse("oncall", "lifecycle", "show", "--holds", code=2)
-        self.cluster.lapse("operator", "lifecycle", "confirm", "group:dba", "--expect-people", 2, "--reason", "two", code=5)
+        self.cluster.lapse(
+            "operator", "lifecycle", "confirm", "group:dba", "--expect-people", 2, "--reason", "two", code=5
+        )
 
         stays = others.pop()
         self.move(["dba"], stays)
         eventually("two revocations remain on hold", lambda: self.held() == {"group:dba": 2})
         self.cluster.nodes[0].kill()
         self.cluster.nodes[0].start()
-        eventually("the hold survives a restart", lambda: "group:dba" in self.cluster.lapse("auditor", "lifecycle", "show", "--holds", code=None).stdout)
+        eventually(
+            "the hold survives a restart",
+            lambda: "group:dba" in self.cluster.lapse("auditor", "lifecycle", "show", "--holds", code=None).stdout,
+        )
         self.assertRegex(self.follow(0), rf"user:dba2 +1 +{others[0].grant} +db/prod/orders .*\nuser:dba3 ")
         self.assertRegex(self.follow(1), r"ENFORCED\n +grants ended +2\n +points +1: 1 enforced")
         self.assertEqual([echoes(person.connection) for person in (*others, stays)], [False, False, True])

@@ -36,7 +36,11 @@ class SharedCluster(unittest.TestCase):
         self.assertIn("disabled in Lapse", self.cluster.lapse("operator", "scim", "check", "second", code=5).stdout)
         renamed = okta.user("clerk1") | {"userName": "renamed@corp.example"}
         inactive = okta.create("clerk1", userName="inactive@corp.example", active=False)
-        for response in (okta.send("POST", "/Users", renamed), okta.set_active(inactive, True), okta.send("PUT", f"/Users/{other}", renamed)):
+        for response in (
+            okta.send("POST", "/Users", renamed),
+            okta.set_active(inactive, True),
+            okta.send("PUT", f"/Users/{other}", renamed),
+        ):
             self.assertEqual(response.status, 409)
             self.assertIn("lapse scim enable corp sub-clerk1", response.body["detail"])
         self.operator("scim", "enable", "corp", "sub-clerk1", "--reason", "renamed")
@@ -50,12 +54,17 @@ class SharedCluster(unittest.TestCase):
         (directory / "link").symlink_to("file")
         (directory / "dangling").symlink_to("missing")
         for name, kind in ("pipe", stat.S_ISFIFO), ("link", stat.S_ISLNK), ("dangling", stat.S_ISLNK):
-            self.assertIn("specify a regular file", self.operator("cluster", "backup", directory / name, "--force", code=1))
+            self.assertIn(
+                "specify a regular file", self.operator("cluster", "backup", directory / name, "--force", code=1)
+            )
             self.assertTrue(kind((directory / name).lstat().st_mode))
 
     def test_a_backup_reports_old_backups_that_it_cannot_remove(self):
         (self.cluster.dir / "nightly/lapse-20250101T000000Z.backup").mkdir(parents=True)
-        self.assertIn("cannot remove", self.operator("cluster", "backup", self.cluster.dir / "nightly", "--keep", 1, code=INCOMPLETE))
+        self.assertIn(
+            "cannot remove",
+            self.operator("cluster", "backup", self.cluster.dir / "nightly", "--keep", 1, code=INCOMPLETE),
+        )
 
     def test_a_linked_profile_file_and_ca_file_stay_links(self):
         def link(path):
@@ -68,8 +77,10 @@ class SharedCluster(unittest.TestCase):
         person, pki = Person(self.cluster, "linked"), self.cluster.dir / "linked-pki"
         person.lapse("profile", "add", "first", *options)
         shutil.copytree(self.cluster.pki.dir, pki)
-        for path, command in ((person.home / "lapse/config", ("profile", "add", "second", *options)),
-                              (pki / "ca.pem", ("pki", "revoke", "--dir", pki, certificate))):
+        for path, command in (
+            (person.home / "lapse/config", ("profile", "add", "second", *options)),
+            (pki / "ca.pem", ("pki", "revoke", "--dir", pki, certificate)),
+        ):
             with self.subTest(path.name):
                 target, before = link(path)
                 person.lapse(*command)
@@ -82,14 +93,20 @@ class SharedCluster(unittest.TestCase):
             return self.cluster.dir / name
 
         with self.subTest("YAML"):
-            self.operator("policy", "diff", write("p.yaml", "policy: p\r\nrules:\r\n  - {name: r, requesters: ['*'], resources: [db/*]}\r\n"))
+            self.operator(
+                "policy",
+                "diff",
+                write("p.yaml", "policy: p\r\nrules:\r\n  - {name: r, requesters: ['*'], resources: [db/*]}\r\n"),
+            )
         with self.subTest("JSON"):
             claims = write("claims.json", '{"sub": "1", "preferred_username": "dev7"}')
             self.assertIn("user:dev7", self.operator("issuer", "test", self.cluster.dir / "corp.yaml", claims))
         with self.subTest("INI"):
             person = Person(self.cluster, "editor")
             (person.home / "lapse").mkdir(mode=0o700)
-            write("home-editor/lapse/config", "# Saved by an editor; # is a comment.\n[main]\nendpoints = 127.0.0.1:1\n").chmod(0o600)
+            write(
+                "home-editor/lapse/config", "# Saved by an editor; # is a comment.\n[main]\nendpoints = 127.0.0.1:1\n"
+            ).chmod(0o600)
             self.assertIn("main", person.lapse("profile", "list"))
 
     def test_moving_only_some_accounts_is_not_a_success(self):
@@ -97,7 +114,9 @@ class SharedCluster(unittest.TestCase):
             self.cluster.apply_issuer(self.issuer, issuer=name)
         ids = self.cluster.dir / "ids.csv"
         ids.write_text(BOM + "sub-dev1,moved-dev1\n", encoding="utf-8")
-        self.assertIn("1 account not moved", self.operator("account", "move", "old", "new", "--ids", ids, code=INCOMPLETE))
+        self.assertIn(
+            "1 account not moved", self.operator("account", "move", "old", "new", "--ids", ids, code=INCOMPLETE)
+        )
 
     def test_a_workload_token_selects_its_issuer(self):
         def apply(name, issuer, **more):
@@ -105,7 +124,13 @@ class SharedCluster(unittest.TestCase):
             self.cluster.apply_issuer(issuer, issuer=name, person=None, workloads=[rule], **more)
 
         def log_in(issuer, *flags, code=0, **claims):
-            return job.log_in("--token-file", "-", *flags, input=issuer.job_token(os.urandom(4).hex(), team="shop", **claims), code=code)
+            return job.log_in(
+                "--token-file",
+                "-",
+                *flags,
+                input=issuer.job_token(os.urandom(4).hex(), team="shop", **claims),
+                code=code,
+            )
 
         job, other, unknown = Person(self.cluster, "job"), self.enterContext(Issuer()), self.enterContext(Issuer())
         apply("ci", self.issuer)
@@ -126,7 +151,7 @@ class SharedCluster(unittest.TestCase):
 class Restore(unittest.TestCase):
     def test_a_cluster_stays_closed_until_a_lost_deny_rule_is_reapplied(self):
         cluster = self.enterContext(ScimCluster())
-        node, = cluster.nodes
+        (node,) = cluster.nodes
         backup, export, policy = (cluster.dir / name for name in ("lapse.backup", "export.jsonl", "freeze.yaml"))
         cluster.lapse("operator", "cluster", "backup", backup)
         policy.write_text("policy: freeze\nrules:\n  - {name: all, deny: true, requesters: ['*'], resources: [db/*]}\n")
@@ -134,12 +159,25 @@ class Restore(unittest.TestCase):
         export.write_text(cluster.said("auditor", "audit", "export"))
         node.kill()
         shutil.rmtree(node.dir)
-        run(LAPSED, "restore", "--from", backup, "--node-id", 1, "--address", f"127.0.0.1:{node.peer_port}", "--data-dir", node.dir)
+        run(
+            LAPSED,
+            "restore",
+            "--from",
+            backup,
+            "--node-id",
+            1,
+            "--address",
+            f"127.0.0.1:{node.peer_port}",
+            "--data-dir",
+            node.dir,
+        )
         node.start()
         cluster.wait_ready()
 
         command = "cluster", "open", "--old-nodes-stopped", "--export", export
-        self.assertRegex(cluster.said("operator", *command, code=5), "(?s)POLICY_APPLIED freeze.*--accept-missing-changes")
+        self.assertRegex(
+            cluster.said("operator", *command, code=5), "(?s)POLICY_APPLIED freeze.*--accept-missing-changes"
+        )
         self.assertIn("lapse cluster open", cluster.said("dev1", "list", code=5))
         cluster.lapse("operator", "policy", "apply", policy)
         cluster.lapse("operator", *command)
@@ -150,20 +188,50 @@ class LostNode(unittest.TestCase):
 
     def setUp(self):
         self.cluster = self.enterContext(Cluster(nodes=1))
-        self.node, = self.cluster.nodes
+        (self.node,) = self.cluster.nodes
         self.addCleanup(self.node.wait_exit)
 
     def test_run_reports_a_grant_that_it_cannot_release(self):
         policy = self.cluster.dir / "jobs.yaml"
-        policy.write_text("policy: jobs\nrules:\n  - {name: all, requesters: ['*'], resources: [db/*], approval: {automatic: true}}\n")
+        policy.write_text(
+            "policy: jobs\nrules:\n  - {name: all, requesters: ['*'], resources: [db/*], approval: {automatic: true}}\n"
+        )
         self.cluster.lapse("operator", "policy", "apply", policy)
-        self.assertIn("cannot release grant", self.cluster.said(
-            "dev1", "run", "--resource", "db/a", "--action", "read", "--duration", "10m", "--reason", "a test", "--timeout", "5s",
-            "--", "sh", "-c", f"kill -KILL {self.node.process.pid}", code=INCOMPLETE))
+        self.assertIn(
+            "cannot release grant",
+            self.cluster.said(
+                "dev1",
+                "run",
+                "--resource",
+                "db/a",
+                "--action",
+                "read",
+                "--duration",
+                "10m",
+                "--reason",
+                "a test",
+                "--timeout",
+                "5s",
+                "--",
+                "sh",
+                "-c",
+                f"kill -KILL {self.node.process.pid}",
+                code=INCOMPLETE,
+            ),
+        )
 
     def test_a_backup_reports_that_no_node_has_recorded_it(self):
         library, backup = self.cluster.dir / "kill_on_rename.so", self.cluster.dir / "lapse.backup"
-        run("gcc", "-shared", "-fPIC", "-x", "c", "-", "-o", library, input=f"""
+        run(
+            "gcc",
+            "-shared",
+            "-fPIC",
+            "-x",
+            "c",
+            "-",
+            "-o",
+            library,
+            input=f"""
             #include <fcntl.h>
             #include <signal.h>
             #include <stdio.h>
@@ -173,8 +241,12 @@ class LostNode(unittest.TestCase):
                 if (strcmp(to, "{backup}") == 0)
                     kill({self.node.process.pid}, SIGKILL);
                 return renameat(AT_FDCWD, from, AT_FDCWD, to);
-            }}""")
-        environment = self.cluster.environment("operator") | {"LD_PRELOAD": str(library), "ASAN_OPTIONS": "verify_asan_link_order=0"}
+            }}""",
+        )
+        environment = self.cluster.environment("operator") | {
+            "LD_PRELOAD": str(library),
+            "ASAN_OPTIONS": "verify_asan_link_order=0",
+        }
         done = run(LAPSE, "cluster", "backup", backup, "--timeout", "5s", check=False, env=environment)
         self.assertIn("no node could record the backup", done.stderr)
         self.assertEqual(done.returncode, INCOMPLETE)
@@ -189,7 +261,9 @@ class Purge(unittest.TestCase):
             script = f"""mount -t tmpfs none /var/lib; mkdir {directory}; mount -t tmpfs none {directory}
                          mkdir {directory}/log; touch {directory}/log/1 {directory}/.state
                          sh "$0" purge; ls -A {directory}; umount {directory}; sh "$0" purge; sh "$0" purge; ls -A /var/lib"""
-            self.assertEqual(run("unshare", "-rm", "sh", "-ec", script, ROOT / f"debian/lapse-{package}.postrm").stdout, "")
+            self.assertEqual(
+                run("unshare", "-rm", "sh", "-ec", script, ROOT / f"debian/lapse-{package}.postrm").stdout, ""
+            )
 
 
 if __name__ == "__main__":

@@ -16,9 +16,16 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports  # noqa: E402
 
 NEW = "2026-07-28"
-META = {"io.modelcontextprotocol/protocolVersion": NEW, "io.modelcontextprotocol/clientCapabilities": {},
-        "io.modelcontextprotocol/clientInfo": {"name": "raw", "version": "1"}}
-INITIALIZE = {"protocolVersion": "2025-11-25", "capabilities": {"elicitation": {}}, "clientInfo": {"name": "raw", "version": "1"}}
+META = {
+    "io.modelcontextprotocol/protocolVersion": NEW,
+    "io.modelcontextprotocol/clientCapabilities": {},
+    "io.modelcontextprotocol/clientInfo": {"name": "raw", "version": "1"},
+}
+INITIALIZE = {
+    "protocolVersion": "2025-11-25",
+    "capabilities": {"elicitation": {}},
+    "clientInfo": {"name": "raw", "version": "1"},
+}
 
 
 class Gateway:
@@ -34,14 +41,21 @@ class Gateway:
             cluster.pki.issue(f"mcp-{name}", "workload/proxy1", ["127.0.0.1"])
         certificate, key, ca = cluster.pki.files(f"mcp-{name}" if tls else "proxy1")
         url, self.command = (f"url = {to}\n", []) if isinstance(to, str) else ("", ["--", *to])
-        self.file.write_text(f"[cluster]\nendpoints = {','.join(node.endpoint for node in cluster.nodes)}\ncertificate = {certificate}\nkey = {key}\n"
-                             f"ca-file = {ca}\n[point]\nid = mcp-{name}\nlease-ms = {lease_ms}\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n"
-                             f"[server]\nname = {name}\n{url}[agents]\nlisten = {self.url.removesuffix('/mcp')}\n{more}")
+        self.file.write_text(
+            f"[cluster]\nendpoints = {','.join(node.endpoint for node in cluster.nodes)}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca}\n[point]\nid = mcp-{name}\nlease-ms = {lease_ms}\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n"
+            f"[server]\nname = {name}\n{url}[agents]\nlisten = {self.url.removesuffix('/mcp')}\n{more}"
+        )
 
     def __enter__(self):
         with open(self.log_path, "a") as log:
-            self.process = subprocess.Popen([LAPSE, "mcp", "--config", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log)
-        eventually("the gateway is ready", lambda: self.process.poll() is not None or ("listening for AI agents" in self.log() and self.is_ready()))
+            self.process = subprocess.Popen(
+                [LAPSE, "mcp", "--config", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log
+            )
+        eventually(
+            "the gateway is ready",
+            lambda: self.process.poll() is not None or ("listening for AI agents" in self.log() and self.is_ready()),
+        )
         assert self.process.poll() is None, self.log()
         return self
 
@@ -71,7 +85,9 @@ class Gateway:
 
     def grant(self, below="*", **fields):
         """Creates a grant and waits until the gateway has received it."""
-        grant = self.cluster.request_active(resource=f"mcp/{self.name}/{below}", actions=("call", "read", "get"), **fields)
+        grant = self.cluster.request_active(
+            resource=f"mcp/{self.name}/{below}", actions=("call", "read", "get"), **fields
+        )
         self.catch_up(grant.id)
         return grant.id
 
@@ -92,12 +108,25 @@ class Raw:
     protocol version, and `new` builds one of the new version."""
 
     def __init__(self, gateway, token):
-        self.port, self.headers, self.ids = gateway.port, {"Authorization": f"Bearer {token}"} if token else {}, itertools.count()
+        self.port, self.headers, self.ids = (
+            gateway.port,
+            {"Authorization": f"Bearer {token}"} if token else {},
+            itertools.count(),
+        )
 
     def begin(self, body=None, headers=None, method="POST", path="/mcp"):
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=WAIT_TIMEOUT_S)
-        headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"} | self.headers | (headers or {})
-        connection.request(method, path, json.dumps(body) if isinstance(body, (dict, list)) else body, {name: value for name, value in headers.items() if value is not None})
+        headers = (
+            {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
+            | self.headers
+            | (headers or {})
+        )
+        connection.request(
+            method,
+            path,
+            json.dumps(body) if isinstance(body, (dict, list)) else body,
+            {name: value for name, value in headers.items() if value is not None},
+        )
         return connection
 
     @staticmethod
@@ -106,7 +135,11 @@ class Raw:
         response = connection.getresponse()
         response.text = response.read().decode()
         connection.close()
-        lines = re.findall(r"^data: (.*)$", response.text, re.M) if response.getheader("Content-Type") == "text/event-stream" else [response.text]
+        lines = (
+            re.findall(r"^data: (.*)$", response.text, re.M)
+            if response.getheader("Content-Type") == "text/event-stream"
+            else [response.text]
+        )
         response.messages = [json.loads(line) for line in lines if line]
         response.result, response.error = ((response.messages or [{}])[-1].get(key) for key in ("result", "error"))
         return response

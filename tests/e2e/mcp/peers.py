@@ -24,19 +24,30 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
 from harness import BUILD, WAIT_TIMEOUT_S, ROOT, eventually, free_ports  # noqa: E402
 
-PACKAGES = [f"@modelcontextprotocol/{name}" for name in ("client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3")] + ["zod@4", "undici@6"]
+PACKAGES = [
+    f"@modelcontextprotocol/{name}" for name in ("client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3")
+] + ["zod@4", "undici@6"]
 # The clients are SDK release 1, release 2 with its default (old) protocol version, and release 2 with protocol version 2026-07-28.
 CLIENTS = "1.x", "old", "new"
 NODE_FLAGS = []  # Options for Node.js. A test may add options before it starts any process.
-FOR_NODE_18 = ["--experimental-global-webcrypto", "--import", "data:text/javascript," + "".join(
-    f"Object.defineProperty(Array.prototype, '{new}', {{value(...a) {{ return [...this].{old}(...a); }}}});" for new, old in (("toReversed", "reverse"), ("toSorted", "sort")))]
+FOR_NODE_18 = [
+    "--experimental-global-webcrypto",
+    "--import",
+    "data:text/javascript,"
+    + "".join(
+        f"Object.defineProperty(Array.prototype, '{new}', {{value(...a) {{ return [...this].{old}(...a); }}}});"
+        for new, old in (("toReversed", "reverse"), ("toSorted", "sort"))
+    ),
+]
 
 
 def fetch(name, packages):
     """Installs the packages if necessary, and returns the directory that contains their node_modules."""
     with open(BUILD / f"{name}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        code = subprocess.run(["bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, name, *packages]).returncode
+        code = subprocess.run(
+            ["bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, name, *packages]
+        ).returncode
     if code != 0:
         sys.exit(code)
     return BUILD / name
@@ -54,7 +65,9 @@ def node(script):
     return ["node", "--preserve-symlinks-main", *FOR_NODE_18 * is_18, *NODE_FLAGS, str(link)]
 
 
-fetch("mcp-peers", PACKAGES)  # Fetch at import time, so that a missing network skips the file instead of failing its first test.
+fetch(
+    "mcp-peers", PACKAGES
+)  # Fetch at import time, so that a missing network skips the file instead of failing its first test.
 
 
 def text_of(result):
@@ -76,9 +89,12 @@ class Server:
         self.journal.touch()
 
     def __enter__(self):
-        self.port, = free_ports(1)
+        (self.port,) = free_ports(1)
         self.process = subprocess.Popen([*self.command("http"), str(self.port)], stdin=subprocess.DEVNULL)
-        eventually("the MCP server listens", lambda: self.process.poll() is not None or self.events("started", pid=self.process.pid))
+        eventually(
+            "the MCP server listens",
+            lambda: self.process.poll() is not None or self.events("started", pid=self.process.pid),
+        )
         assert self.process.poll() is None, "the MCP server has exited"
         return self
 
@@ -99,10 +115,15 @@ class Server:
         """Returns the journal's events of one type: "began", "cancelled", "ended" (tool, tag), "read", "prompted", "http" (method, path, headers)
         or "started". Each event has a `pid`, and a timestamp `at` on the clock of time.monotonic()."""
         whole_lines = self.journal.read_text().split("\n")[:-1]
-        return [each for each in map(json.loads, whole_lines) if each["event"] == event and fields.items() <= each.items()]
+        return [
+            each for each in map(json.loads, whole_lines) if each["event"] == event and fields.items() <= each.items()
+        ]
 
     def wait(self, event, count=1, **fields):
-        return eventually(f"the server has {count} of {event} {fields}", lambda: len(found := self.events(event, **fields)) >= count and found)
+        return eventually(
+            f"the server has {count} of {event} {fields}",
+            lambda: len(found := self.events(event, **fields)) >= count and found,
+        )
 
     def release(self, tag):
         """Lets the calls of "slow" and "stubborn" with this tag finish."""
@@ -121,8 +142,15 @@ class Agents:
     """One process that simulates any number of AI agents."""
 
     def __enter__(self):
-        self.process = subprocess.Popen(node("agents.mjs"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
-        self.numbers, self.waiting, self.heard, self.lock = itertools.count(), {}, collections.defaultdict(list), threading.Lock()
+        self.process = subprocess.Popen(
+            node("agents.mjs"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1
+        )
+        self.numbers, self.waiting, self.heard, self.lock = (
+            itertools.count(),
+            {},
+            collections.defaultdict(list),
+            threading.Lock(),
+        )
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
         return self
@@ -157,7 +185,9 @@ class Agents:
         "key": FILE}. For stdio, pass the server's `command` and `env`."""
         agent = Agent(self, f"agent{next(self.numbers)}")
         headers = (headers or {}) | ({"Authorization": f"Bearer {token}"} if token else {})
-        agent.connected = self.order("connect", agent=agent.name, version=version, url=url, headers=headers, tls=tls, command=command, env=env).result(WAIT_TIMEOUT_S)
+        agent.connected = self.order(
+            "connect", agent=agent.name, version=version, url=url, headers=headers, tls=tls, command=command, env=env
+        ).result(WAIT_TIMEOUT_S)
         return agent
 
 
@@ -170,7 +200,9 @@ class Agent:
 
     def invoke(self, method, params=None, timeout_s=WAIT_TIMEOUT_S):
         """Calls a method of the official Client, such as "listTools" or "readResource". Returns a Future."""
-        return self.agents.order("invoke", agent=self.name, method=method, params=params or {}, timeout_ms=timeout_s * 1000)
+        return self.agents.order(
+            "invoke", agent=self.name, method=method, params=params or {}, timeout_ms=timeout_s * 1000
+        )
 
     def begin(self, tool, **arguments):
         """Starts a tool call and returns a Future."""

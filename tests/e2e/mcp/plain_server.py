@@ -27,25 +27,40 @@ def wait(tag):
 
 
 def describe_process(path):
-    return {"uid": os.getuid(), "home": os.environ["HOME"], "can_read": os.access(path, os.R_OK, effective_ids=True),
-            "capabilities": int(pathlib.Path("/proc/self/status").read_text().partition("CapPrm:")[2].split()[0], 16)}
+    return {
+        "uid": os.getuid(),
+        "home": os.environ["HOME"],
+        "can_read": os.access(path, os.R_OK, effective_ids=True),
+        "capabilities": int(pathlib.Path("/proc/self/status").read_text().partition("CapPrm:")[2].split()[0], 16),
+    }
 
 
 TOOLS = {"pid": os.getpid, "wait": wait, "process": describe_process, "mirror": None} | dict.fromkeys(
-    ["move", "read_all", "github/list_issues", "context7:get-docs", "Create Share", "größe", "drop"], lambda **_: "done")
+    ["move", "read_all", "github/list_issues", "context7:get-docs", "Create Share", "größe", "drop"], lambda **_: "done"
+)
 
 
 def respond(message, line):
     params, result = message.get("params", {}), {}
     if message["method"] == "initialize":
-        result = {"protocolVersion": params["protocolVersion"], "capabilities": {"tools": {}}, "serverInfo": {"name": "plain", "version": "1"}}
+        result = {
+            "protocolVersion": params["protocolVersion"],
+            "capabilities": {"tools": {}},
+            "serverInfo": {"name": "plain", "version": "1"},
+        }
     elif message["method"] == "tools/list":
         page = int(params.get("cursor", 0))
-        result = {"tools": [{"name": list(TOOLS)[page], "inputSchema": {"type": "object"}}]} | ({"nextCursor": str(page + 1)} if page + 1 < len(TOOLS) else {})
+        result = {"tools": [{"name": list(TOOLS)[page], "inputSchema": {"type": "object"}}]} | (
+            {"nextCursor": str(page + 1)} if page + 1 < len(TOOLS) else {}
+        )
     elif message["method"] == "tools/call":
         record("calls", params["name"])
         if params["name"] == "mirror":  # Return the request's original characters.
-            os.write(1, b'{"jsonrpc":"2.0","id":%d,"result":{"content":[],"structuredContent":%s}}\n' % (message["id"], line.strip().encode()))
+            os.write(
+                1,
+                b'{"jsonrpc":"2.0","id":%d,"result":{"content":[],"structuredContent":%s}}\n'
+                % (message["id"], line.strip().encode()),
+            )
             return
         result = {"content": [{"type": "text", "text": json.dumps(TOOLS[params["name"]](**params["arguments"]))}]}
     os.write(1, json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": result}).encode() + b"\n")

@@ -16,7 +16,9 @@ from harness import DOMAIN, LONG_LEASES, ROOT, Cluster, eventually, messages, pr
 
 GUIDE = (ROOT / "docs/guides/ai-agents.md").read_text().partition("## Control access to tools")[2]
 # The policy and settings of the guide, with a few additional rules.
-POLICY = re.search(r"```yaml\n(.*?)```", GUIDE, re.S)[1] + """
+POLICY = (
+    re.search(r"```yaml\n(.*?)```", GUIDE, re.S)[1]
+    + """
   - {name: counted, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/slow], max_uses: 2, approval: {automatic: true}}
   - {name: bound, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/large], max_duration: 1m, binding: [spiffe_id, certificate, network],
      ticket: {required: true}, approval: {automatic: true}}
@@ -25,6 +27,7 @@ POLICY = re.search(r"```yaml\n(.*?)```", GUIDE, re.S)[1] + """
   - {name: tokens, requesters: [spiffe://example.org/agent/*, "user:dev1"], subjects: [spiffe://example.org/agent/*], resources: [mcp/db/*], actions: [connect],
      approval: {automatic: true}}
 """
+)
 SETTINGS = re.search(r"```ini\n(.*?)```", GUIDE, re.S)[1]
 numbers = itertools.count()
 
@@ -48,7 +51,15 @@ def new_agent(version="new", by_token=False, requester=None, action="connect"):
     cluster.pki.issue(user, f"agent/{user}")
     certificate, key, ca = cluster.pki.files(user)
     if by_token:
-        grant = cluster.grants(requester or user, "Request", subject=subject, resource="mcp/db/*", actions=[action], justification="work", duration_ms=600_000).grant.id
+        grant = cluster.grants(
+            requester or user,
+            "Request",
+            subject=subject,
+            resource="mcp/db/*",
+            actions=[action],
+            justification="work",
+            duration_ms=600_000,
+        ).grant.id
         token = cluster.lapse(requester or user, "token", grant).stdout.strip()
         gateway.catch_up(grant, requester or user)
         agent = agents.connect(version, url=gateway.url, tls={"ca": ca}, token=token)
@@ -69,7 +80,9 @@ def state_of(grant):
 
 
 def pending(agent, tool):
-    return eventually("the request is pending", lambda: [grant for grant in grants_of(agent, tool) if state_of(grant) == "PENDING"])[0]
+    return eventually(
+        "the request is pending", lambda: [grant for grant in grants_of(agent, tool) if state_of(grant) == "PENDING"]
+    )[0]
 
 
 @contextlib.contextmanager
@@ -79,6 +92,7 @@ def settings(lines):
         gateway.file.write_text(text)
         gateway.process.send_signal(signal.SIGHUP)
         eventually("the gateway has reloaded its configuration", lambda: gateway.log().count("reloaded") > before)
+
     usual = gateway.file.read_text()
     reload(f"{usual}[access]\n{lines}\n")
     try:
@@ -103,7 +117,9 @@ class Access(unittest.TestCase):
                 self.assertIn("has to approve", tools["drop_db"]["description"])
                 self.assertIn("depends on the arguments", tools["query"]["description"])
                 self.assertIn("lapse_reason", tools["echo"]["inputSchema"]["properties"])
-                required = {name: tools[name]["inputSchema"].get("required", []) for name in ("echo", "drop_db", "large")}
+                required = {
+                    name: tools[name]["inputSchema"].get("required", []) for name in ("echo", "drop_db", "large")
+                }
                 self.assertEqual(required, {"echo": [], "drop_db": ["lapse_reason"], "large": ["lapse_ticket"]})
                 self.assert_refused(agent.call("wipe_db", lapse_reason="why not"), "mcp/db/wipe_db", "no rule")
         self.assertEqual(server.events("began", tool="wipe_db"), [])
@@ -119,10 +135,14 @@ class Access(unittest.TestCase):
     def test_automatic_grant_is_requested_once_and_the_server_never_sees_the_reason(self):
         for by_token in False, True:
             agent = new_agent(by_token=by_token)
-            calls = [agent.begin("echo", tag=agent.user, lapse_reason="to say\nhello \u202e" + "ä" * 2000) for _ in range(10)]
+            calls = [
+                agent.begin("echo", tag=agent.user, lapse_reason="to say\nhello \u202e" + "ä" * 2000) for _ in range(10)
+            ]
             self.assertEqual([text_of(call.result()) for call in calls], [agent.user] * 10)
-            grant, = grants_of(agent, "echo")
-            self.assertEqual((grant.requester, grant.requested_via, grant.actions), (agent.subject, principal("proxy1"), ["call"]))
+            (grant,) = grants_of(agent, "echo")
+            self.assertEqual(
+                (grant.requester, grant.requested_via, grant.actions), (agent.subject, principal("proxy1"), ["call"])
+            )
             self.assertTrue(grant.justification.startswith("to say hello <U+202E>ää"), grant.justification)
             self.assertEqual({tuple(call["arguments"]) for call in server.events("began", tag=agent.user)}, {("tag",)})
         self.assertRegex(cluster.lapse(agent.user, "get", grant.id).stdout, f"via +{principal('proxy1')}")
@@ -131,7 +151,9 @@ class Access(unittest.TestCase):
         agent = new_agent("old")
         self.assert_refused(agent.call("drop_db"), "lapse_reason")
         self.assertEqual(grants_of(agent, "drop_db"), [])
-        call = agent.invoke("callTool", {"name": "drop_db", "arguments": {"tag": agent.user}, "_meta": {"lapse/reason": "it is a copy"}})
+        call = agent.invoke(
+            "callTool", {"name": "drop_db", "arguments": {"tag": agent.user}, "_meta": {"lapse/reason": "it is a copy"}}
+        )
         request = pending(agent, "drop_db")
         self.assertEqual((request.justification, request.max_uses), ("it is a copy", 1))
         self.assertEqual(server.events("began", tag=agent.user), [])
@@ -145,13 +167,16 @@ class Access(unittest.TestCase):
         with settings("wait-ms = 100"):
             calls = [agent.begin("drop_db", tag=agent.user, lapse_reason=f"reason {n}") for n in range(10)]
             results = [call.result() for call in calls]
-            request, = grants_of(agent, "drop_db")
+            (request,) = grants_of(agent, "drop_db")
             for result in results:
                 self.assert_refused(result, f"lapse approve {request.id}", "user:oncall", "retry the same call")
             self.assertIn("is waiting for approval", agent.tools()["drop_db"]["description"])
             cluster.lapse("oncall", "deny", request.id, "--reason", "never on a Friday")
             for reason in "in other words", request.justification, "":
-                self.assert_refused(agent.call("drop_db", tag=agent.user, lapse_reason=reason), "denied by user:oncall: never on a Friday")
+                self.assert_refused(
+                    agent.call("drop_db", tag=agent.user, lapse_reason=reason),
+                    "denied by user:oncall: never on a Friday",
+                )
             self.assertEqual(len(grants_of(agent, "drop_db")), 1)
         call = agent.begin("drop_db", tag=agent.user, lapse_reason="it is Monday now")
         cluster.lapse("oncall", "deny", pending(agent, "drop_db").id, "--reason", "still no")
@@ -194,8 +219,11 @@ class Access(unittest.TestCase):
         agent = new_agent()
         self.assert_refused(agent.call("large", bytes=1), "lapse_ticket")
         self.assertEqual(text_of(agent.call("large", bytes=1, lapse_ticket="T-1")), "x")
-        grant, = grants_of(agent, "large")
-        self.assertEqual((grant.duration_ms, grant.ticket, grant.binding.spiffe_id, grant.binding.networks), (60_000, "T-1", agent.subject, ["127.0.0.1/32"]))
+        (grant,) = grants_of(agent, "large")
+        self.assertEqual(
+            (grant.duration_ms, grant.ticket, grant.binding.spiffe_id, grant.binding.networks),
+            (60_000, "T-1", agent.subject, ["127.0.0.1/32"]),
+        )
         self.assertEqual(len(grant.binding.certificate_sha256), 32)
         agent = new_agent(by_token=True)
         self.assert_refused(agent.call("large", bytes=1, lapse_ticket="T-1"), "its own certificate")
@@ -212,7 +240,11 @@ class Access(unittest.TestCase):
             server.wait("cancelled", 2, tag=agent.user)
             server.release(agent.user)
             self.assertEqual(sum(text_of(call.result()) == f"done {agent.user}" for call in calls), 4)
-            eventually("the grant's uses are exhausted", lambda: [state_of(grant) for grant in grants_of(agent, "slow")] == ["REVOKED", "EXHAUSTED", "EXHAUSTED"])
+            eventually(
+                "the grant's uses are exhausted",
+                lambda: [state_of(grant) for grant in grants_of(agent, "slow")]
+                == ["REVOKED", "EXHAUSTED", "EXHAUSTED"],
+            )
 
     def test_a_last_use_that_may_still_run_is_an_exposure(self):
         agent = new_agent("old")
@@ -223,7 +255,12 @@ class Access(unittest.TestCase):
         eventually("the gateway has no call", lambda: gateway.metric("lapse_mcp_calls") == 0)
         agent.call("echo")
         grant = grants_of(agent, "slow")[0].id
-        eventually("the call is an exposure", lambda: any(listed.grant_id == grant for each in cluster.exposures(f"mcp-{gateway.name}") for listed in each.grants))
+        eventually(
+            "the call is an exposure",
+            lambda: any(
+                listed.grant_id == grant for each in cluster.exposures(f"mcp-{gateway.name}") for listed in each.grants
+            ),
+        )
 
     def test_call_ends_with_the_grant_of_its_token(self):
         agent = new_agent(by_token=True)
@@ -241,14 +278,28 @@ class Access(unittest.TestCase):
 
     def test_token_finds_its_grant_despite_events_that_the_gateway_does_not_receive(self):
         agent = new_agent(by_token=True)
-        cluster.grants(agent.user, "Request", resource="mcp/db/echo", actions=["call"], justification="its own", duration_ms=600_000)
+        cluster.grants(
+            agent.user,
+            "Request",
+            resource="mcp/db/echo",
+            actions=["call"],
+            justification="its own",
+            duration_ms=600_000,
+        )
         cluster.lapse("operator", "cluster", "roles", "set", "user:auditor", "auditor", "requester")
         self.assertEqual(text_of(agent.call("echo", tag="x")), "x")
         self.assertEqual(len(grants_of(agent, "echo")), 1)
 
     def test_requesting_a_token_for_another_subject_does_not_impersonate_them(self):
         agent = new_agent(by_token=True, requester="dev1")
-        cluster.grants(agent.user, "Request", resource="mcp/db/echo", actions=["call"], justification="its own", duration_ms=600_000)
+        cluster.grants(
+            agent.user,
+            "Request",
+            resource="mcp/db/echo",
+            actions=["call"],
+            justification="its own",
+            duration_ms=600_000,
+        )
         self.assertEqual(agent.tools(), {})
         self.assert_refused(agent.call("echo", tag=agent.user), "another principal requested")
         self.assertEqual(server.events("began", tag=agent.user), [])
@@ -256,7 +307,9 @@ class Access(unittest.TestCase):
     def test_task_budget_applies_and_a_detour_needs_manual_approval(self):
         agent = new_agent(by_token=True, action="work")
         agent.tools()
-        results = [call.result() for call in [agent.begin(tool, tag=agent.user, ms=0) for tool in ("echo", "stubborn") * 3]]
+        results = [
+            call.result() for call in [agent.begin(tool, tag=agent.user, ms=0) for tool in ("echo", "stubborn") * 3]
+        ]
         self.assertEqual(len(server.events("began", tag=agent.user)), 3)
         self.assertEqual(sum("has a budget of 3 uses" in text_of(result) for result in results), 3, results)
 
@@ -313,11 +366,21 @@ class Access(unittest.TestCase):
         items = [{"resource": f"mcp/db/{tool}", "action": "call"} for tool in ("echo", "drop_db", "wipe_db")]
         names = messages("grants").Availability.Name
         for user, more in (agent.user, {}), ("proxy1", {"presenter": {"subject": agent.subject}}):
-            self.assertEqual([names(access_preview.availability) for access_preview in cluster.grants(user, "Preview", items=items, **more).previews],
-                             ["AVAILABILITY_AUTOMATIC", "AVAILABILITY_NEEDS_APPROVAL", "AVAILABILITY_REFUSED"])
+            self.assertEqual(
+                [
+                    names(access_preview.availability)
+                    for access_preview in cluster.grants(user, "Preview", items=items, **more).previews
+                ],
+                ["AVAILABILITY_AUTOMATIC", "AVAILABILITY_NEEDS_APPROVAL", "AVAILABILITY_REFUSED"],
+            )
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "only an enforcer"):
             cluster.grants("dev1", "Preview", items=items, presenter={"subject": agent.subject})
-        for wrong in {}, {"items": items * 9}, {"items": [{"resource": "a//b", "action": "x"}]}, {"items": items, "presenter": {"token_sha256": b"x" * 32}}:
+        for wrong in (
+            {},
+            {"items": items * 9},
+            {"items": [{"resource": "a//b", "action": "x"}]},
+            {"items": items, "presenter": {"token_sha256": b"x" * 32}},
+        ):
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT):
                 cluster.grants("proxy1", "Preview", **wrong)
 

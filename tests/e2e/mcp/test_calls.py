@@ -50,15 +50,31 @@ def revoke(grant, code):
 
 
 def ended_by(grant, code):
-    return [json.loads(line) for line in cluster.lapse("dev1", "sessions", "--terminated-by", grant, "--output", "json", code=code).stdout.splitlines()]
+    return [
+        json.loads(line)
+        for line in cluster.lapse(
+            "dev1", "sessions", "--terminated-by", grant, "--output", "json", code=code
+        ).stdout.splitlines()
+    ]
 
 
 def checks_of(grant):
     """Returns the checks of the grant's evidence, as soon as the evidence has the end of every tool call."""
+
     def attempt():
-        done = subprocess.run([LAPSE, "evidence", grant, "--output", "json"], env=cluster.environment("auditor"), capture_output=True, text=True)
+        done = subprocess.run(
+            [LAPSE, "evidence", grant, "--output", "json"],
+            env=cluster.environment("auditor"),
+            capture_output=True,
+            text=True,
+        )
         document = json.loads(done.stdout)
-        return document["sessions"] and all("verdict" in each for each in document["sessions"]) and {each["what"]: each for each in document["checks"]}
+        return (
+            document["sessions"]
+            and all("verdict" in each for each in document["sessions"])
+            and {each["what"]: each for each in document["checks"]}
+        )
+
     return eventually("the evidence has the calls", attempt, pause_s=0.2)
 
 
@@ -68,15 +84,25 @@ class Command(unittest.TestCase):
         self.server, self.left = Server(cluster.dir, name), cluster.dir / f"{name}.left"
         certificate, key, ca = cluster.pki.files("proxy1")
         self.file = cluster.dir / f"{name}.conf"
-        self.file.write_text(f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
-                             f"[point]\nid = {name}\nlease-ms = {lease_ms}\n{point}state-directory = {cluster.dir / name}\n[log]\nlevel = error\n"
-                             f"[server]\nname = {name}\n[access]\nrequests = no\n")
-        self.shell = ["sh", "-c", f"(trap '' TERM; setsid sleep 600 </dev/null >/dev/null & echo $! >>{self.left}); \"$@\"; exit", "-", *self.server.command(kind)]
+        self.file.write_text(
+            f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
+            f"[point]\nid = {name}\nlease-ms = {lease_ms}\n{point}state-directory = {cluster.dir / name}\n[log]\nlevel = error\n"
+            f"[server]\nname = {name}\n[access]\nrequests = no\n"
+        )
+        self.shell = [
+            "sh",
+            "-c",
+            f"(trap '' TERM; setsid sleep 600 </dev/null >/dev/null & echo $! >>{self.left}); \"$@\"; exit",
+            "-",
+            *self.server.command(kind),
+        ]
         self.command = [LAPSE, "mcp", "--config", self.file, "--", *self.shell]
         self.grant, self.token = grant_on(f"{name}/*")
 
     def processes(self):
-        return [each["pid"] for each in self.server.events("started")] + [int(pid) for pid in self.left.read_text().split()]
+        return [each["pid"] for each in self.server.events("started")] + [
+            int(pid) for pid in self.left.read_text().split()
+        ]
 
     def alive(self):
         return [pid for pid in self.processes() if is_alive(pid)]
@@ -86,7 +112,9 @@ class Command(unittest.TestCase):
         read, write = os.pipe()
         if user is not None:
             os.fchown(read, user, -1)
-        gateway = subprocess.Popen(command or self.command, stdin=read, stdout=subprocess.PIPE, env=os.environ | {"LAPSE_TOKEN": self.token})
+        gateway = subprocess.Popen(
+            command or self.command, stdin=read, stdout=subprocess.PIPE, env=os.environ | {"LAPSE_TOKEN": self.token}
+        )
         os.close(read)
         self.input = self.enterContext(open(write, "w", buffering=1))
         self.addCleanup(lambda: (gateway.kill(), gateway.wait(), gateway.stdout.close()))
@@ -98,7 +126,11 @@ class Command(unittest.TestCase):
 
     def test_the_official_client_starts_it_twice_and_the_server_gets_its_secret_but_not_the_token(self):
         self.prepare("both", "new")
-        agent = agents.connect("new", command=self.command, env={"PATH": os.environ["PATH"], "LAPSE_TOKEN": self.token, "SERVER_SECRET": "s3"})
+        agent = agents.connect(
+            "new",
+            command=self.command,
+            env={"PATH": os.environ["PATH"], "LAPSE_TOKEN": self.token, "SERVER_SECRET": "s3"},
+        )
         self.assertEqual(agent.connected["version"], "2026-07-28")
         self.assertIn("drop_db", agent.tools())
         self.assertEqual(text_of(agent.call("secret")), "s3")
@@ -138,6 +170,7 @@ class Command(unittest.TestCase):
                 def runs():  # On a busy machine, the short lease may expire, and the gateway then rejects the call.
                     self.say("tools/call", name="stubborn", arguments={})
                     return any(is_alive(each["pid"]) for each in self.server.events("began"))
+
                 eventually("a call runs", runs, pause_s=0.5)
                 gateway.send_signal(how)
                 revoke(self.grant, 7)
@@ -151,6 +184,7 @@ class Command(unittest.TestCase):
         def runs():  # On a busy machine, the short lease may expire, and the gateway then rejects the call.
             self.say("tools/call", name=tool, arguments={"tag": name})
             return self.server.events("began")
+
         eventually("a call runs", runs, pause_s=1)
         return gateway
 
@@ -176,19 +210,25 @@ class Command(unittest.TestCase):
         durations_ms = itertools.chain((5000, 10_000, 20_000), itertools.repeat(40_000))
 
         def start_short_call():
-            grant = cluster.request_active(resource="mcp/deadline/*", actions=("call",), duration_ms=next(durations_ms)).id
+            grant = cluster.request_active(
+                resource="mcp/deadline/*", actions=("call",), duration_ms=next(durations_ms)
+            ).id
             self.token = cluster.lapse("dev1", "token", grant, code=None).stdout.strip()
             if not self.token:
                 return None
             gateway, _ = self.start()
             self.say("tools/call", name="stubborn", arguments={})
-            eventually("the call runs or is rejected", lambda: self.server.events("began") or select.select([gateway.stdout], [], [], 0)[0])
+            eventually(
+                "the call runs or is rejected",
+                lambda: self.server.events("began") or select.select([gateway.stdout], [], [], 0)[0],
+            )
             if self.server.events("began"):
                 return gateway
             # The grant expired before the call. The idle server of this attempt must not outlive it.
             gateway.kill()
             eventually("the server of the rejected call has exited", lambda: not self.left.exists() or not self.alive())
             return None
+
         eventually("a call runs", start_short_call).send_signal(signal.SIGSTOP)
         eventually("the supervisor has terminated the server at the deadline", lambda: not self.alive())
 
@@ -204,7 +244,13 @@ class Command(unittest.TestCase):
     def start_successor(self):
         """Starts a successor of the gateway, which writes its standard error to self.log."""
         self.log = self.file.with_suffix(".log")
-        gateway = subprocess.Popen(self.command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.enterContext(self.log.open("w")), env=os.environ | {"LAPSE_TOKEN": self.token})
+        gateway = subprocess.Popen(
+            self.command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self.enterContext(self.log.open("w")),
+            env=os.environ | {"LAPSE_TOKEN": self.token},
+        )
         self.addCleanup(gateway.communicate)
 
     def test_G5_only_a_successor_with_the_same_state_directory_resolves_a_paused_gateway(self):
@@ -214,7 +260,11 @@ class Command(unittest.TestCase):
             kill(pid, signal.SIGSTOP)
         # A paused gateway keeps its instance number reserved, so the test gives the same ID to a gateway that listens on a port.
         elsewhere = Gateway(cluster, "paused", self.shell)
-        elsewhere.file.write_text(elsewhere.file.read_text().replace("id = mcp-paused", f"id = paused-1\nstate-directory = {cluster.dir}/elsewhere"))
+        elsewhere.file.write_text(
+            elsewhere.file.read_text().replace(
+                "id = mcp-paused", f"id = paused-1\nstate-directory = {cluster.dir}/elsewhere"
+            )
+        )
         with elsewhere:
             time.sleep(1)  # Allows time for the new gateway's scan.
             self.assertIn("NOT ENDED: paused-1", revoke(self.grant, 7).stderr)
@@ -231,7 +281,7 @@ class Command(unittest.TestCase):
         self.file.write_text(self.file.read_text().replace("level = error", "level = warn"))
         cgroup = self.enter_new_cgroup()
         gateway, supervisors = self.start_stubborn_call()
-        self.command = self.command[self.command.index(LAPSE):]
+        self.command = self.command[self.command.index(LAPSE) :]
         server = self.server.events("began")[0]["pid"]
         # Keeps the server's input open, because the server would exit at end of file.
         self.addCleanup(os.close, os.open(f"/proc/{server}/fd/0", os.O_WRONLY))
@@ -241,8 +291,10 @@ class Command(unittest.TestCase):
         gateway.wait()
         eventually("the server dies with its process group", lambda: not is_alive(server))
         self.start_successor()
-        eventually("the successor reports the record", lambda: "did not confirm the termination" in self.log.read_text())
-        survivor, = self.alive()
+        eventually(
+            "the successor reports the record", lambda: "did not confirm the termination" in self.log.read_text()
+        )
+        (survivor,) = self.alive()
         revoke(self.grant, 7)
         kill(survivor, signal.SIGKILL)
         if cgroup:
@@ -259,7 +311,11 @@ class Command(unittest.TestCase):
             if (root / "cgroup.controllers").exists() and os.access(root / own, os.W_OK):
                 cgroup = root / own / f"lapse-test-{os.getpid()}"
                 cgroup.mkdir()
-                self.addCleanup(lambda: cgroup.exists() and eventually("the cgroup is empty", lambda: not (cgroup / "cgroup.procs").read_text()) and cgroup.rmdir())
+                self.addCleanup(
+                    lambda: cgroup.exists()
+                    and eventually("the cgroup is empty", lambda: not (cgroup / "cgroup.procs").read_text())
+                    and cgroup.rmdir()
+                )
                 self.command = ["sh", "-c", f'echo $$ >{cgroup}/cgroup.procs && exec "$@"', "-", *self.command]
                 return cgroup
         return None
@@ -271,12 +327,16 @@ class Command(unittest.TestCase):
         gateway, _ = self.start()
         pid = self.server.events("started")[0]["pid"]
         os.kill(pid, signal.SIGSTOP)
-        self.say("tools/call", name="drop_db", arguments={"more": "x" * 500_000})  # The request exceeds the capacity of a pipe.
+        self.say(
+            "tools/call", name="drop_db", arguments={"more": "x" * 500_000}
+        )  # The request exceeds the capacity of a pipe.
         eventually("the call is listed", lambda: "drop_db" in cluster.lapse("dev1", "sessions").stdout)
         revoke(grant, 0)
         os.kill(pid, signal.SIGCONT)
         self.say("tools/call", name="echo", arguments={})
-        self.assertEqual([json.loads(gateway.stdout.readline())["result"].get("isError") for _ in range(2)], [True, None])
+        self.assertEqual(
+            [json.loads(gateway.stdout.readline())["result"].get("isError") for _ in range(2)], [True, None]
+        )
         self.assertEqual([(each["tool"], each["pid"]) for each in self.server.events("began")], [("echo", pid)])
         self.assertEqual([call["tool_call_outcome"] for call in ended_by(grant, 0)], ["TOOL_CALL_NOT_SENT"])
 
@@ -285,8 +345,10 @@ class Command(unittest.TestCase):
         _, (supervisor, _) = self.start_stubborn_call()
         os.kill(supervisor, signal.SIGSTOP)
         cluster.lapse("dev1", "revoke", self.grant, "--until", "committed")
-        exposure, = eventually("the gateway reports the call", lambda: cluster.exposures("stuck-1"))
-        self.assertEqual((exposure.reason, len(self.alive())), ("some of the server's processes may still be running", 2))
+        (exposure,) = eventually("the gateway reports the call", lambda: cluster.exposures("stuck-1"))
+        self.assertEqual(
+            (exposure.reason, len(self.alive())), ("some of the server's processes may still be running", 2)
+        )
         eventually("the gateway resolves the exposure", lambda: not cluster.exposures("stuck-1"))
         self.assertEqual(self.alive(), [])
 
@@ -295,20 +357,35 @@ class Command(unittest.TestCase):
         for _ in range(2):
             _, response = self.start([LAPSE, "mcp", "--config", self.file, "--", "sh", "-c", "exit 3"])
             self.assertIn("exited with code 3", response["error"]["message"])
-        self.assertEqual(re.findall(r"^(many-\d) .* while-running +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
+        self.assertEqual(
+            re.findall(r"^(many-\d) .* while-running +registered", cluster.lapse("operator", "points").stdout, re.M),
+            ["many-1", "many-2"],
+        )
 
     def test_invalid_usage_is_explained(self):
         self.prepare("wrong")
-        for token, command, words in ("", "cat", "LAPSE_TOKEN"), (self.token, "no-such-server", "no-such-server"), (self.token, "cat", "pipes"):
-            done = subprocess.run([LAPSE, "mcp", "--config", self.file, "--", command], stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                                  env=os.environ | {"LAPSE_TOKEN": token}, timeout=WAIT_TIMEOUT_S)
+        for token, command, words in (
+            ("", "cat", "LAPSE_TOKEN"),
+            (self.token, "no-such-server", "no-such-server"),
+            (self.token, "cat", "pipes"),
+        ):
+            done = subprocess.run(
+                [LAPSE, "mcp", "--config", self.file, "--", command],
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                env=os.environ | {"LAPSE_TOKEN": token},
+                timeout=WAIT_TIMEOUT_S,
+            )
             self.assertEqual((done.returncode, done.stdout), (64, ""), done.stderr)
             self.assertIn(words, done.stderr)
 
     def test_manual_page_lists_every_setting_and_its_examples_are_valid(self):
         page = (ROOT / "docs/man/lapse-mcp.5").read_text()
         for source in "config.c", "access.c", "mapping.c":
-            for key in re.findall(r'^    \{(?:"\w+"|NULL), "([\w-]+)", ', (ROOT / "client/enforce/mcp" / source).read_text(), re.M):
+            for key in re.findall(
+                r'^    \{(?:"\w+"|NULL), "([\w-]+)", ', (ROOT / "client/enforce/mcp" / source).read_text(), re.M
+            ):
                 self.assertIn(f".It Ic {key}", page)
         text, file = re.search(r"\.Bd -literal.*?\n(.*?)\.Ed", page, re.S)[1], cluster.dir / "example.conf"
         for name, path in zip(("mcp.pem", "mcp.key", "ca.pem"), cluster.pki.files("proxy1")):
@@ -378,7 +455,9 @@ class Url(unittest.TestCase):
         revoke(grant, 7)
         exposure = cluster.exposures("mcp-url")[-1]
         self.assertAlmostEqual(exposure.attest_ms - exposure.since_ms, 3_600_000, delta=60_000)
-        self.gateway = self.enterContext(Gateway(cluster, "brief", self.server.url("old"), more="[point]\nmax-work-ms = 2000\n"))
+        self.gateway = self.enterContext(
+            Gateway(cluster, "brief", self.server.url("old"), more="[point]\nmax-work-ms = 2000\n")
+        )
         grant, _ = self.begin("brief")
         revoke(grant, 7)
         eventually("the cluster attests the exposure", lambda: not cluster.exposures("mcp-brief"))
@@ -386,15 +465,33 @@ class Url(unittest.TestCase):
 
     def test_G5_revocation_also_reports_a_call_that_was_cancelled_earlier(self):
         grant, _ = self.begin("before")
-        session, = eventually("the call is listed", lambda: cluster.lapse("dev1", "sessions", "--point", "mcp-url", "--output", "id").stdout.split())
-        self.assertIn(ASKED, cluster.lapse("dev1", "sessions", "terminate", session, "--reason", "enough", code=7).stderr)
+        (session,) = eventually(
+            "the call is listed",
+            lambda: cluster.lapse("dev1", "sessions", "--point", "mcp-url", "--output", "id").stdout.split(),
+        )
+        self.assertIn(
+            ASKED, cluster.lapse("dev1", "sessions", "terminate", session, "--reason", "enough", code=7).stderr
+        )
         self.assertIn(ASKED, revoke(grant, 7).stderr)
         self.assertEqual(self.server.events("ended", tag="before"), [])
 
     def test_G5_a_call_whose_grant_has_ended_is_named_by_the_revocation_of_its_task_and_of_its_ancestors(self):
         def request(resource, *flags, duration="10m"):
-            return cluster.said("dev2", "request", "--resource", resource, "--action", "call", "--duration", duration, "--reason", "tidy up",
-                                "--output", "id", *flags).strip()
+            return cluster.said(
+                "dev2",
+                "request",
+                "--resource",
+                resource,
+                "--action",
+                "call",
+                "--duration",
+                duration,
+                "--reason",
+                "tidy up",
+                "--output",
+                "id",
+                *flags,
+            ).strip()
 
         def call_and_complete(grant, tag):
             token = cluster.said("dev2", "token", grant).strip()
@@ -407,7 +504,10 @@ class Url(unittest.TestCase):
             checks_of(grant)
 
         rule = "{name: %s, requesters: ['user:dev2'], resources: [%s], approval: {automatic: true}, %s}"
-        rules = [rule % ("family", "mcp/later/*", "delegation: {depth: 2, to: ['*']}"), rule % ("begin", "mcp/elsewhere/*", "budget: {time: 1h}")]
+        rules = [
+            rule % ("family", "mcp/later/*", "delegation: {depth: 2, to: ['*']}"),
+            rule % ("begin", "mcp/elsewhere/*", "budget: {time: 1h}"),
+        ]
         (cluster.dir / "later.yaml").write_text(f"policy: later\nrules: [{', '.join(rules)}]\n")
         cluster.lapse("operator", "policy", "apply", cluster.dir / "later.yaml")
         self.addCleanup(cluster.lapse, "operator", "policy", "remove", "later", "--last")
@@ -425,8 +525,13 @@ class Url(unittest.TestCase):
             call_and_complete(request("mcp/later/stubborn", "--task-id", task), "task")
             # Do not wait for confirmations, because the task's scope includes gateways that other tests have killed.
             cluster.lapse("operator", "revoke", task, "--until", "committed")
-            receipt = eventually("the gateway has confirmed", lambda: re.search(
-                rf"mcp-later +(ENFORCED|RECEIVED +\S.*{ASKED})", cluster.lapse("operator", "barrier", task, code=None).stdout))
+            receipt = eventually(
+                "the gateway has confirmed",
+                lambda: re.search(
+                    rf"mcp-later +(ENFORCED|RECEIVED +\S.*{ASKED})",
+                    cluster.lapse("operator", "barrier", task, code=None).stdout,
+                ),
+            )
             self.assertIn(ASKED, receipt[1])
 
     def test_a_call_is_listed_although_its_gateway_has_missed_the_event_of_the_revocation(self):
@@ -441,15 +546,26 @@ class Url(unittest.TestCase):
                 cluster.request_active(resource="noise/x")
         finally:
             self.gateway.process.send_signal(signal.SIGCONT)
-        eventually("the barrier is done", lambda: cluster.lapse("dev1", "sessions", "--terminated-by", grant, code=None).returncode == 7)
+        eventually(
+            "the barrier is done",
+            lambda: cluster.lapse("dev1", "sessions", "--terminated-by", grant, code=None).returncode == 7,
+        )
         self.assertEqual([call["tool_call_outcome"] for call in ended_by(grant, 7)], ["TOOL_CALL_CANCEL_REQUESTED"])
 
     def test_gateway_verifies_that_the_server_requires_its_secret(self):
         for kind, advisory in ("locked", False), ("plain", True):
-            with self.subTest(kind), Gateway(cluster, kind, self.server.url(kind), more=f"[server]\nsecret-file = {self.secret}\n") as gateway:
-                eventually("the gateway has probed the server without the secret", lambda: "without the gateway's secret" in gateway.log())
+            with self.subTest(kind), Gateway(
+                cluster, kind, self.server.url(kind), more=f"[server]\nsecret-file = {self.secret}\n"
+            ) as gateway:
+                eventually(
+                    "the gateway has probed the server without the secret",
+                    lambda: "without the gateway's secret" in gateway.log(),
+                )
                 grant, token = gateway.token()
-                self.assertEqual(text_of(Raw(gateway, token).request("tools/call", name="echo", arguments={"tag": kind}).result), kind)
+                self.assertEqual(
+                    text_of(Raw(gateway, token).request("tools/call", name="echo", arguments={"tag": kind}).result),
+                    kind,
+                )
                 self.assertEqual("Gateway" in checks_of(grant), advisory)
 
 

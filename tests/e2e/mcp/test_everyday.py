@@ -21,11 +21,28 @@ from harness import DOMAIN, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, me
 AGENTS = f"spiffe://{DOMAIN}/agent/*"
 # Each test has its own gateway, whose name is one of these.
 SERVERS = "renew", "numbers", "names", "paths", "typo", "quota", "idle", "admit", "user"
-POLICY = {"policy": "everyday", "rules": [
-    {"name": "begin", "requesters": [AGENTS], "resources": ["mcp/*"], "actions": ["connect"], "approval": {"automatic": True}, "budget": {"time": "1h"}},
-    {"name": "never", "deny": True, "requesters": ["*"], "resources": ["mcp/typo/drop"], "actions": ["call"]},
-    {"name": "tools", "requesters": [AGENTS], "approval": {"automatic": True}, "in_task": True,
-     "resources": [f"mcp/{name}/*" for name in SERVERS if name not in ("paths", "typo")] + ["mcp/typo/pid", "mcp/paths/move/work/*", "mcp/paths/read_all/work/*"]}]}
+POLICY = {
+    "policy": "everyday",
+    "rules": [
+        {
+            "name": "begin",
+            "requesters": [AGENTS],
+            "resources": ["mcp/*"],
+            "actions": ["connect"],
+            "approval": {"automatic": True},
+            "budget": {"time": "1h"},
+        },
+        {"name": "never", "deny": True, "requesters": ["*"], "resources": ["mcp/typo/drop"], "actions": ["call"]},
+        {
+            "name": "tools",
+            "requesters": [AGENTS],
+            "approval": {"automatic": True},
+            "in_task": True,
+            "resources": [f"mcp/{name}/*" for name in SERVERS if name not in ("paths", "typo")]
+            + ["mcp/typo/pid", "mcp/paths/move/work/*", "mcp/paths/read_all/work/*"],
+        },
+    ],
+}
 numbers = itertools.count()
 
 
@@ -45,7 +62,14 @@ class Agent:
     def __init__(self, gateway):
         self.gateway, self.user = gateway, f"a{next(numbers)}"
         cluster.pki.issue(self.user, f"agent/{self.user}")
-        self.task = cluster.grants(self.user, "Request", resource=f"mcp/{gateway.name}/*", actions=["connect"], justification="work", duration_ms=3_000_000).grant.id
+        self.task = cluster.grants(
+            self.user,
+            "Request",
+            resource=f"mcp/{gateway.name}/*",
+            actions=["connect"],
+            justification="work",
+            duration_ms=3_000_000,
+        ).grant.id
         self.token = cluster.lapse(self.user, "token", self.task).stdout.strip()
         gateway.catch_up(self.task, self.user)
 
@@ -53,11 +77,17 @@ class Agent:
         return Raw(self.gateway, self.token).initialize()
 
     def grants(self, tool):
-        found = cluster.grants("operator", "List", filter={"subject": f"spiffe://{DOMAIN}/agent/{self.user}", "resource": f"mcp/{self.gateway.name}/{tool}"}).grants
+        found = cluster.grants(
+            "operator",
+            "List",
+            filter={"subject": f"spiffe://{DOMAIN}/agent/{self.user}", "resource": f"mcp/{self.gateway.name}/{tool}"},
+        ).grants
         return sorted(found, key=lambda grant: grant.requested_revision)
 
     def refusals(self):
-        return len(json.loads(cluster.said("auditor", "task", "show", self.task, "--output", "json")).get("refusals", []))
+        return len(
+            json.loads(cluster.said("auditor", "task", "show", self.task, "--output", "json")).get("refusals", [])
+        )
 
 
 def begin(session, tool, **arguments):
@@ -96,12 +126,19 @@ class Everyday(unittest.TestCase):
         pid = call(sessions[0], "pid")
         calls = [self.begin_waiting(session, agent.user) for agent, session in zip(agents, sessions)]
         calls[2].close()
-        eventually("the first grants have expired", lambda: all(state_of(agent.grants("wait")[0]) == "EXPIRED" for agent in agents), pause_s=0.3)
+        eventually(
+            "the first grants have expired",
+            lambda: all(state_of(agent.grants("wait")[0]) == "EXPIRED" for agent in agents),
+            pause_s=0.3,
+        )
 
         (self.directory / f"{finishing.user}.done").touch()
         self.assertEqual(text_of(Raw.finish(calls[0]).result), '"done"')
         first, extension, *_ = finishing.grants("wait")
-        self.assertEqual((extension.extends, extension.task_id, extension.requested_via), (first.id, finishing.task, first.requested_via))
+        self.assertEqual(
+            (extension.extends, extension.task_id, extension.requested_via),
+            (first.id, finishing.task, first.requested_via),
+        )
         self.assertEqual(call(sessions[0], "pid"), pid)
         self.assertEqual(len(cancelling.grants("wait")), 1)
 
@@ -112,7 +149,12 @@ class Everyday(unittest.TestCase):
     def test_numbers_are_forwarded_unchanged_in_both_directions(self):
         session = Agent(self.start("numbers")).session()
         arguments = '{"a":[18446744073709551557,1875924584784080993,3,1.10,-0,1e400,0.1234567890123456789012345]}'
-        self.assertIn(arguments, session.post('{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"mirror","arguments":%s}}' % arguments).text)
+        self.assertIn(
+            arguments,
+            session.post(
+                '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"mirror","arguments":%s}}' % arguments
+            ).text,
+        )
 
     def test_a_number_is_not_used_as_a_reason(self):
         agent = Agent(self.start("numbers"))
@@ -123,8 +165,16 @@ class Everyday(unittest.TestCase):
         gateway = self.start("names")
         agent = Agent(gateway)
         session = agent.session()
-        listed = [tool["name"] for page in range(11) for tool in session.request("tools/list", cursor=str(page)).result["tools"]]
-        for name, resource in ("github/list_issues", "github/list_issues"), ("context7:get-docs", "context7:get-docs"), ("Create Share", "Create%20Share"):
+        listed = [
+            tool["name"]
+            for page in range(11)
+            for tool in session.request("tools/list", cursor=str(page)).result["tools"]
+        ]
+        for name, resource in (
+            ("github/list_issues", "github/list_issues"),
+            ("context7:get-docs", "context7:get-docs"),
+            ("Create Share", "Create%20Share"),
+        ):
             self.assertIn(name, listed)
             self.assertEqual(call(session, name), '"done"')
             self.assertEqual(len(agent.grants(resource)), 1)
@@ -132,15 +182,21 @@ class Everyday(unittest.TestCase):
         self.assertRegex(gateway.log(), "omitted an entry.*name.*gr")
 
     def test_every_mapped_argument_and_array_element_needs_access(self):
-        gateway = self.start("paths", "[tool move]\nresource-suffix = ${source:path}\nresource-suffix = ${destination:path}\n"
-                                      "[tool read_all]\nresource-suffix = ${paths[]:path}\n")
+        gateway = self.start(
+            "paths",
+            "[tool move]\nresource-suffix = ${source:path}\nresource-suffix = ${destination:path}\n"
+            "[tool read_all]\nresource-suffix = ${paths[]:path}\n",
+        )
         agent = Agent(gateway)
         session = agent.session()
         self.assertEqual(call(session, "move", source="/work/a", destination="/work/b"), '"done"')
         self.assertEqual(call(session, "read_all", paths=[f"/work/{i}" for i in range(40)]), '"done"')
         self.assertEqual((len(agent.grants("move/*")), len(agent.grants("read_all/*"))), (2, 40))
-        for tool, arguments in (("move", {"source": "/work/a", "destination": "/etc/a"}), ("move", {"source": "/etc/a", "destination": "/work/a"}),
-                                ("read_all", {"paths": ["/work/a", "/etc/a", "/work/b"]})):
+        for tool, arguments in (
+            ("move", {"source": "/work/a", "destination": "/etc/a"}),
+            ("move", {"source": "/etc/a", "destination": "/work/a"}),
+            ("read_all", {"paths": ["/work/a", "/etc/a", "/work/b"]}),
+        ):
             self.assertRegex(call(Agent(gateway).session(), tool, **arguments), f"was not made.*mcp/paths/{tool}/etc/a")
         self.assertEqual(self.recorded("calls"), ["move", "read_all"])
         eventually("all sessions are closed", lambda: gateway.metric("lapse_guard_sessions") == 0)
@@ -156,7 +212,10 @@ class Everyday(unittest.TestCase):
         agent = Agent(self.start("typo"))
         session = agent.session()
         self.assertIn("does not offer", call(session, "pdi"))
-        self.assertIn("does not offer", text_of(Raw(agent.gateway, agent.token).new("tools/call", name="dorp", arguments={}).result))
+        self.assertIn(
+            "does not offer",
+            text_of(Raw(agent.gateway, agent.token).new("tools/call", name="dorp", arguments={}).result),
+        )
         self.assertEqual(agent.refusals(), 0)
         self.assertEqual(call(session, "pid"), self.recorded("started")[0])
         self.assertIn("denies this", call(session, "drop"))  # It is on the list's last page.
@@ -195,8 +254,14 @@ class Everyday(unittest.TestCase):
             context = ssl.create_default_context(cafile=ca)
             context.load_cert_chain(certificate, key)
             connection = http.client.HTTPSConnection("127.0.0.1", gateway.port, timeout=WAIT_TIMEOUT_S, context=context)
-            connection.request("POST", "/mcp", json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}), {"Content-Type": "application/json"})
+            connection.request(
+                "POST",
+                "/mcp",
+                json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}),
+                {"Content-Type": "application/json"},
+            )
             return Raw.finish(connection)
+
         cluster.pki.issue("no-role", "user/no-role")
         for user in "no-role", "dev1":  # dev1 has the requester role, but no rule on this server.
             for method, params in ("initialize", INITIALIZE), ("ping", {}), ("tools/list", {}):
@@ -212,8 +277,10 @@ class Everyday(unittest.TestCase):
         gateway, user = self.start("user", "[server]\nuser = nobody\n"), pwd.getpwnam("nobody")
         agent = Agent(gateway)
         session = agent.session()
-        self.assertEqual(json.loads(call(session, "process", path=str(cluster.pki.files("proxy1")[1]))),
-                         {"uid": user.pw_uid, "home": user.pw_dir, "can_read": False, "capabilities": 0})
+        self.assertEqual(
+            json.loads(call(session, "process", path=str(cluster.pki.files("proxy1")[1]))),
+            {"uid": user.pw_uid, "home": user.pw_dir, "can_read": False, "capabilities": 0},
+        )
         self.assertNotIn("runs as the gateway's user", gateway.log())
         self.addCleanup(self.begin_waiting(session, "a").close)
         cluster.lapse("operator", "revoke", agent.task, "--reason", "enough")

@@ -18,7 +18,19 @@ import unittest
 
 from peers import CLIENTS, Agents, McpError, Server, text_of
 from gateway import INITIALIZE, META, NEW, Gateway, Raw
-from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, assert_conventional, eventually, free_ports, grpc, principal, refused, run
+from harness import (
+    LAPSE,
+    LONG_LEASES,
+    WAIT_TIMEOUT_S,
+    Cluster,
+    assert_conventional,
+    eventually,
+    free_ports,
+    grpc,
+    principal,
+    refused,
+    run,
+)
 
 SECRET = "only-the-gateway-knows"
 NO_REQUESTS = "[access]\nrequests = no\n"
@@ -34,7 +46,17 @@ def setUpModule():
     secret = cluster.dir / "server.secret"
     secret.touch(0o600)
     secret.write_text(SECRET + "\n")
-    gateways = {kind: enter(Gateway(cluster, kind, server.url(kind), more=f"origins = https://a.example, app://b\n{NO_REQUESTS}[server]\nsecret-file = {secret}\n")) for kind in ("old", "new", "plain")}
+    gateways = {
+        kind: enter(
+            Gateway(
+                cluster,
+                kind,
+                server.url(kind),
+                more=f"origins = https://a.example, app://b\n{NO_REQUESTS}[server]\nsecret-file = {secret}\n",
+            )
+        )
+        for kind in ("old", "new", "plain")
+    }
 
 
 def revoke(grant, code):
@@ -57,7 +79,10 @@ class Passing(unittest.TestCase):
                     self.assertEqual(text_of(agent.call("echo", tag="grüße \0 \U0001f600")), "grüße \0 \U0001f600")
                     self.assertEqual(agent.call("query", table="orders")["structuredContent"], {"rows": 3})
                     self.assertEqual(text_of(agent.call("slow", tag="soon", ms=1)), "done soon")
-                    self.assertEqual(agent.invoke("readResource", {"uri": "test://plans"}).result()["contents"][0]["text"], "the plans")
+                    self.assertEqual(
+                        agent.invoke("readResource", {"uri": "test://plans"}).result()["contents"][0]["text"],
+                        "the plans",
+                    )
                     self.assertEqual(len(agent.invoke("getPrompt", {"name": "greeting"}).result()["messages"]), 1)
                     if kind == "old" or kind == version:
                         self.assertEqual(text_of(agent.call("ask")), f"yes from {agent.name}")
@@ -66,7 +91,14 @@ class Passing(unittest.TestCase):
 
     def test_large_messages_pass_and_too_large_ones_are_refused(self):
         raw = Raw(gateways["new"], gateways["new"].token()[1])
-        self.assertEqual(len(text_of(raw.new("tools/call", name="large", arguments={"bytes": 3_000_000, "more": "y" * 300_000}).result)), 3_000_000)
+        self.assertEqual(
+            len(
+                text_of(
+                    raw.new("tools/call", name="large", arguments={"bytes": 3_000_000, "more": "y" * 300_000}).result
+                )
+            ),
+            3_000_000,
+        )
         self.assertEqual(raw.post(b" " * (4 * 1024 * 1024 + 1)).status, 413)
         self.assertIn("too many values", raw.post("[" + "[]," * 200_000 + "0]").error["message"])
 
@@ -75,10 +107,24 @@ class Passing(unittest.TestCase):
         raw = Raw(gateways["old"], token)
         raw.headers |= {"Cookie": "mine", "X-Forwarded-User": "root"}
         before = len(server.events("http"))
-        self.assertEqual(text_of(raw.initialize().post(call_of(raw, "echo", tag="x"), {"Mcp-Param-Tag": "other"}).result), "x")
+        self.assertEqual(
+            text_of(raw.initialize().post(call_of(raw, "echo", tag="x"), {"Mcp-Param-Tag": "other"}).result), "x"
+        )
         for seen in server.events("http")[before:]:
             self.assertEqual(seen["headers"]["authorization"], f"Bearer {SECRET}")
-            self.assertLessEqual(set(seen["headers"]), {"host", "user-agent", "accept", "content-type", "content-length", "authorization", "mcp-session-id", "mcp-protocol-version"})
+            self.assertLessEqual(
+                set(seen["headers"]),
+                {
+                    "host",
+                    "user-agent",
+                    "accept",
+                    "content-type",
+                    "content-length",
+                    "authorization",
+                    "mcp-session-id",
+                    "mcp-protocol-version",
+                },
+            )
             self.assertNotEqual(seen["headers"].get("mcp-session-id"), raw.session)
         self.assertNotIn(token, gateways["old"].log())
 
@@ -137,9 +183,14 @@ class Ending(unittest.TestCase):
             returned = time.monotonic()
             wake.join()
             self.assertEqual(Raw(gateways[kind], gateways[kind].token()[1]).initialize().request("ping").result, {})
-            if returned - requested < 5:  # A slower revocation means that the gateway timed out, which can happen on a busy machine.
+            if (
+                returned - requested < 5
+            ):  # A slower revocation means that the gateway timed out, which can happen on a busy machine.
                 self.assertEqual([each for each in server.events("began", tag=tag) if each["at"] > returned], [])
-            eventually("all started calls are cancelled", lambda: len(server.events("ended", tag=tag)) == len(server.events("began", tag=tag)))
+            eventually(
+                "all started calls are cancelled",
+                lambda: len(server.events("ended", tag=tag)) == len(server.events("began", tag=tag)),
+            )
             for call in calls:
                 call.close()
 
@@ -161,7 +212,10 @@ class Ending(unittest.TestCase):
             grant = cluster.request_active(resource="mcp/new/*", actions=["call"], duration_ms=duration_ms)
             raw = Raw(gateway, cluster.lapse("dev1", "token", grant.id, code=None).stdout.strip())
             gateway.catch_up(grant.id)
-            return "EXPIRED" in raw.new("tools/call", name="slow", arguments={"tag": "expires"}).text and server.events("began", tag="expires")
+            return "EXPIRED" in raw.new("tools/call", name="slow", arguments={"tag": "expires"}).text and server.events(
+                "began", tag="expires"
+            )
+
         self.assertTrue(any(expires_while_it_runs(ms) for ms in (1500, 6000, 30000)))
         server.wait("ended", tag="expires")
 
@@ -181,7 +235,9 @@ class Ending(unittest.TestCase):
 
     def test_disconnect_cancels_the_call_and_prevents_resumption(self):
         raw = Raw(gateways["old"], gateways["old"].token()[1]).initialize()
-        connection = raw.begin(raw.message("tools/call", name="slow", arguments={"tag": "hung-up"}, _meta={"progressToken": "mine"}))
+        connection = raw.begin(
+            raw.message("tools/call", name="slow", arguments={"tag": "hung-up"}, _meta={"progressToken": "mine"})
+        )
         response = connection.getresponse()
         event = b"".join(iter(response.readline, b"\n")).decode()
         self.assertEqual(json.loads(event.split("data: ")[1])["params"]["progressToken"], "mine")
@@ -225,10 +281,15 @@ class Refusing(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.tokens = {kind: gateways[kind].token("echo", subject=principal("auditor"), user="auditor")[1] for kind in ("old", "new")}
+        cls.tokens = {
+            kind: gateways[kind].token("echo", subject=principal("auditor"), user="auditor")[1]
+            for kind in ("old", "new")
+        }
 
     def setUp(self):
-        self.old, self.new = Raw(gateways["old"], self.tokens["old"]).initialize(), Raw(gateways["new"], self.tokens["new"])
+        self.old, self.new = Raw(gateways["old"], self.tokens["old"]).initialize(), Raw(
+            gateways["new"], self.tokens["new"]
+        )
         self.before = self.acts()
 
     def tearDown(self):
@@ -243,24 +304,48 @@ class Refusing(unittest.TestCase):
             self.assertTrue(request("tools/call", name="drop_db", arguments={}).result["isError"])
             self.assertEqual(request("resources/read", uri="test://plans").error["code"], -32000)
             self.assertEqual(request("prompts/get", name="greeting").error["code"], -32000)
-            self.assertEqual(request("completion/complete", ref={"type": "ref/prompt", "name": "greeting"}, argument={"name": "a", "value": ""}).error["code"], -32000)
+            self.assertEqual(
+                request(
+                    "completion/complete",
+                    ref={"type": "ref/prompt", "name": "greeting"},
+                    argument={"name": "a", "value": ""},
+                ).error["code"],
+                -32000,
+            )
         listed = self.new.new("tools/list").result
         self.assertEqual((listed["cacheScope"], listed["ttlMs"]), ("private", 0))
 
     def test_the_body_decides_and_headers_must_agree_with_it(self):
         encoded = lambda name: f"=?base64?{base64.b64encode(name.encode()).decode()}?="  # noqa: E731
         self.assertEqual(self.old.request("tools/call", {"Mcp-Name": "echo"}, name="drop_db").error["code"], -32020)
-        for headers in {"Mcp-Name": "echo"}, {"Mcp-Name": None}, {"Mcp-Method": "ping"}, {"Mcp-Method": None}, {"MCP-Protocol-Version": "2025-11-25"}:
+        for headers in (
+            {"Mcp-Name": "echo"},
+            {"Mcp-Name": None},
+            {"Mcp-Method": "ping"},
+            {"Mcp-Method": None},
+            {"MCP-Protocol-Version": "2025-11-25"},
+        ):
             refused = self.new.new("tools/call", headers, name="drop_db")
             self.assertEqual((refused.status, refused.error["code"]), (400, -32020), headers)
         self.assertTrue(self.new.new("tools/call", {"Mcp-Name": encoded("drop_db")}, name="drop_db").result["isError"])
-        self.assertEqual(text_of(self.new.new("tools/call", {"Mcp-Name": encoded("echo")}, name="echo", arguments={"tag": "x"}).result), "x")
+        self.assertEqual(
+            text_of(
+                self.new.new("tools/call", {"Mcp-Name": encoded("echo")}, name="echo", arguments={"tag": "x"}).result
+            ),
+            "x",
+        )
         self.assertEqual(self.new.new("ping", {"MCP-Protocol-Version": "2027-01-01"}).error["code"], -32022)
 
     def test_ambiguous_request_is_rejected(self):
         whole = '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{%s}}'
-        for body in (whole % '"name":"echo","name":"drop_db"', whole % '"name":"echo","n\\u0061me":"drop_db"', whole % '"name":"echo","Name":"drop_db"',
-                     whole % '"name":"echo\\u0000"', whole % '"name":"echo","task":{}', [call_of(self.old, "echo"), call_of(self.old, "drop_db")]):
+        for body in (
+            whole % '"name":"echo","name":"drop_db"',
+            whole % '"name":"echo","n\\u0061me":"drop_db"',
+            whole % '"name":"echo","Name":"drop_db"',
+            whole % '"name":"echo\\u0000"',
+            whole % '"name":"echo","task":{}',
+            [call_of(self.old, "echo"), call_of(self.old, "drop_db")],
+        ):
             self.assertEqual(self.old.post(body).status, 400, body)
 
     def test_unknown_methods_never_reach_the_server(self):
@@ -268,15 +353,26 @@ class Refusing(unittest.TestCase):
         posts = len(server.events("http", method="POST"))
         for method in "tasks/get", "resources/subscribe", "Tools/Call", "admin/reset":
             self.assertEqual(self.old.request(method, name="drop_db").error["code"], -32601)
-        self.assertEqual(self.old.post({"jsonrpc": "2.0", "method": "tools/call", "params": {"name": "drop_db"}}).status, 202)
-        self.assertEqual(self.old.post({"jsonrpc": "2.0", "id": 0, "result": {}}).status, 202)  # This responds to a request that the server never sent.
+        self.assertEqual(
+            self.old.post({"jsonrpc": "2.0", "method": "tools/call", "params": {"name": "drop_db"}}).status, 202
+        )
+        self.assertEqual(
+            self.old.post({"jsonrpc": "2.0", "id": 0, "result": {}}).status, 202
+        )  # This responds to a request that the server never sent.
         self.assertEqual(self.old.request("ping").result, {})
         self.assertEqual(len(server.events("http", method="POST")), posts + 1)
 
     def test_unauthenticated_clients_and_web_pages_are_rejected(self):
         for token in None, "lps_" + "A" * 43, self.tokens["new"]:
             self.assertEqual(Raw(gateways["old"], token).request("initialize", **INITIALIZE).status, 401)
-        for origin in "https://evil.example", "https://a.example.evil", "https://a.exampl", "https://a.example, app://b", "null", "":
+        for origin in (
+            "https://evil.example",
+            "https://a.example.evil",
+            "https://a.exampl",
+            "https://a.example, app://b",
+            "null",
+            "",
+        ):
             self.assertEqual(self.old.request("ping", {"Origin": origin}).status, 403, origin)
         for origin in "https://a.example", "app://b":
             self.assertEqual(self.old.request("ping", {"Origin": origin}).result, {})
@@ -287,7 +383,14 @@ class Refusing(unittest.TestCase):
         for subject in "auditor", "dev2":
             thief = Raw(gateways["old"], gateways["old"].token("echo", subject=principal(subject), user=subject)[1])
             thief.headers["Mcp-Session-Id"] = self.old.session
-            self.assertEqual([thief.post(call_of(thief, "echo")).status, thief.post(method="GET").status, thief.post(method="DELETE").status], [404] * 3)
+            self.assertEqual(
+                [
+                    thief.post(call_of(thief, "echo")).status,
+                    thief.post(method="GET").status,
+                    thief.post(method="DELETE").status,
+                ],
+                [404] * 3,
+            )
         self.assertEqual(self.old.post(method="DELETE").status, 200)
         self.assertEqual(self.old.request("ping").status, 404)
 
@@ -295,17 +398,28 @@ class Refusing(unittest.TestCase):
         head = f"POST /mcp HTTP/1.1\r\nAuthorization: Bearer {self.tokens['old']}\r\nContent-Type: application/json\r\n".encode()
         ping = json.dumps(self.old.message("ping")).encode()
         chunked = b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n" % (len(ping), ping)
-        for sent in (b"\x16\x03\x01 hello", b"GET /mcp HTTP/1.0\r\n\r\n", head + b"X: " + b"x" * 17000, head + b"Content-Length: 3\r\n" + chunked + b"\r\n",
-                     head + chunked + b"Origin: late\r\n\r\n"):
-            with socket.create_connection(("127.0.0.1", gateways["old"].port), WAIT_TIMEOUT_S) as connection, contextlib.suppress(ConnectionResetError):
+        for sent in (
+            b"\x16\x03\x01 hello",
+            b"GET /mcp HTTP/1.0\r\n\r\n",
+            head + b"X: " + b"x" * 17000,
+            head + b"Content-Length: 3\r\n" + chunked + b"\r\n",
+            head + chunked + b"Origin: late\r\n\r\n",
+        ):
+            with socket.create_connection(
+                ("127.0.0.1", gateways["old"].port), WAIT_TIMEOUT_S
+            ) as connection, contextlib.suppress(ConnectionResetError):
                 connection.sendall(sent)
                 self.assertIn(b"invalid HTTP", b"".join(iter(lambda: connection.recv(4096), b"")))
-        self.assertEqual(self.old.post(iter([ping[:9], ping[9:]]), {"Connection": "Upgrade", "Upgrade": "h2c"}).result, {})
+        self.assertEqual(
+            self.old.post(iter([ping[:9], ping[9:]]), {"Connection": "Upgrade", "Upgrade": "h2c"}).result, {}
+        )
 
 
 class Limits(unittest.TestCase):
     def test_G8_greedy_agent_blocks_no_other_agent(self):
-        with Gateway(cluster, "small", server.url("old"), more=f"calls-max = 2\nsessions-max = 2\n{NO_REQUESTS}") as gateway, contextlib.ExitStack() as held:
+        with Gateway(
+            cluster, "small", server.url("old"), more=f"calls-max = 2\nsessions-max = 2\n{NO_REQUESTS}"
+        ) as gateway, contextlib.ExitStack() as held:
             token, other = gateway.token()[1], Raw(gateway, gateway.token(subject=principal("dev2"), user="dev2")[1])
             idle, first, second = (Raw(gateway, token).initialize() for _ in range(3))
             self.assertEqual(idle.request("ping").status, 404)  # The gateway evicted the idle session.
@@ -318,6 +432,7 @@ class Limits(unittest.TestCase):
                 connection = first.begin(method="PUT")
                 held.callback(connection.close)
                 return connection.getresponse().status
+
             self.assertIn(429, [keep_one_more() for _ in range(9)])
             self.assertEqual(text_of(other.initialize().post(call_of(other, "echo", tag="mine")).result), "mine")
             server.release("greedy")
@@ -364,17 +479,23 @@ class Limits(unittest.TestCase):
 class Certificates(unittest.TestCase):
     def test_certificate_authenticates_until_it_is_locked_or_revoked(self):
         # This gateway has its own copy of the CA files, because a change to the shared files would make the other gateways reconnect.
-        gateway, own = Gateway(cluster, "tls", server.url("new"), tls=True, more=NO_REQUESTS), cluster.pki.copy(cluster.dir / "own-pki")
+        gateway, own = Gateway(cluster, "tls", server.url("new"), tls=True, more=NO_REQUESTS), cluster.pki.copy(
+            cluster.dir / "own-pki"
+        )
         gateway.file.write_text(gateway.file.read_text().replace(str(cluster.pki.dir), str(own.dir)))
         with gateway:
+
             def connect(user):
                 certificate, key, ca = cluster.pki.files(user)
                 return agents.connect("new", url=gateway.url, tls={"ca": ca, "cert": certificate, "key": key})
+
             gateway.grant(subject=principal("dev2"))
             agent = connect("dev2")
             self.assertEqual(text_of(agent.call("echo", tag="x")), "x")
             self.assertTrue(connect("outsider").call("drop_db")["isError"])
-            by_token = agents.connect("old", url=gateway.url, tls={"ca": cluster.pki.files("dev1")[2]}, token=gateway.token()[1])
+            by_token = agents.connect(
+                "old", url=gateway.url, tls={"ca": cluster.pki.files("dev1")[2]}, token=gateway.token()[1]
+            )
             self.assertEqual(text_of(by_token.call("echo", tag="y")), "y")
 
             call = agent.begin("slow", tag="locked")
@@ -413,7 +534,11 @@ class ScriptedServer(http.server.BaseHTTPRequestHandler):
         self.wfile.write(f"HTTP/1.1 {status} X\r\nConnection: close\r\n{headers}\r\n{body}".encode())
 
     def answer(self, headers="", **members):
-        self.say(200, json.dumps({"jsonrpc": "2.0", "id": self.message["id"], **members}), "Content-Type: application/json\r\n" + headers)
+        self.say(
+            200,
+            json.dumps({"jsonrpc": "2.0", "id": self.message["id"], **members}),
+            "Content-Type: application/json\r\n" + headers,
+        )
         self.over.set()
 
     def events(self):
@@ -436,8 +561,14 @@ class OddServers(unittest.TestCase):
         cls.secret = cluster.dir / "odd.secret"
         cls.secret.touch(0o600)
         cls.secret.write_text("first")
-        cls.gateway = cls.enterClassContext(Gateway(cluster, "odd", f"http://127.0.0.1:{cls.played.server_port}/",
-                                                    more=f"{NO_REQUESTS}[server]\nsecret-file = {cls.secret}\nsecret-header = X-Api-Key\n"))
+        cls.gateway = cls.enterClassContext(
+            Gateway(
+                cluster,
+                "odd",
+                f"http://127.0.0.1:{cls.played.server_port}/",
+                more=f"{NO_REQUESTS}[server]\nsecret-file = {cls.secret}\nsecret-header = X-Api-Key\n",
+            )
+        )
 
     def setUp(self):
         self.grant, token = self.gateway.token()
@@ -468,18 +599,22 @@ class OddServers(unittest.TestCase):
                 request.events().rfile.read()  # Waits until the gateway has closed its side of the connection.
                 request.event(method="notifications/message", params={"data": "late secret"})
                 request.event(id=request.message["id"], result={"content": [{"type": "text", "text": "late secret"}]})
+
             late = threading.Thread(target=answer_late)
             late.start()
             code = revoke(self.grant, code=None).returncode
             late.join()
             self.assertNotIn("late secret", Raw.finish(connection).text)
             return code == 0
+
         # The gateway waits only one second for the result, which a busy machine may exceed.
         self.assertTrue(any(in_time() for _ in range(5)))
 
     def test_an_error_after_a_cancellation_proves_nothing(self):
         connection, request = self.send(call_of(self.raw, "echo"))
-        late = threading.Thread(target=lambda: (request.rfile.read(), request.answer(error={"code": 0, "message": "Request cancelled"})))
+        late = threading.Thread(
+            target=lambda: (request.rfile.read(), request.answer(error={"code": 0, "message": "Request cancelled"}))
+        )
         late.start()
         revoke(self.grant, code=7)
         late.join()
@@ -498,9 +633,15 @@ class OddServers(unittest.TestCase):
     def test_a_cancellation_that_may_have_overtaken_its_call_is_sent_again(self):
         self.begin_session()
         connection, request = self.send(call_of(self.raw, "echo"))
-        self.assertEqual((request.headers["Mcp-Session-Id"], request.headers["MCP-Protocol-Version"]), ("theirs", "2025-06-18"))
+        self.assertEqual(
+            (request.headers["Mcp-Session-Id"], request.headers["MCP-Protocol-Version"]), ("theirs", "2025-06-18")
+        )
         revoke(self.grant, code=7)
-        eventually("the cancellation has arrived twice", lambda: [note.get("params", {}).get("requestId") for note in self.played.notes].count(request.message["id"]) == 2)
+        eventually(
+            "the cancellation has arrived twice",
+            lambda: [note.get("params", {}).get("requestId") for note in self.played.notes].count(request.message["id"])
+            == 2,
+        )
         connection.close()
 
     def test_elicitation_response_passes_only_while_its_call_is_allowed(self):
@@ -509,31 +650,47 @@ class OddServers(unittest.TestCase):
         request.events().event(id="first", method="elicitation/create", params={})
         request.event(id="second", method="elicitation/create", params={})
         response = connection.getresponse()
-        first, second = (json.loads(b"".join(iter(response.readline, b"\n")).split(b"data: ")[1])["id"] for _ in range(2))
+        first, second = (
+            json.loads(b"".join(iter(response.readline, b"\n")).split(b"data: ")[1])["id"] for _ in range(2)
+        )
         self.raw.post({"jsonrpc": "2.0", "id": first, "result": {}})
-        eventually("the first response has reached the server", lambda: any(note.get("id") == "first" for note in self.played.notes))
+        eventually(
+            "the first response has reached the server",
+            lambda: any(note.get("id") == "first" for note in self.played.notes),
+        )
         self.raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": call["id"]}})
         self.raw.post({"jsonrpc": "2.0", "id": second, "result": {}})
         self.raw.post({"jsonrpc": "2.0", "method": "notifications/initialized"})
-        eventually("the later notification has reached the server", lambda: any("initialized" in note.get("method", "") for note in self.played.notes))
+        eventually(
+            "the later notification has reached the server",
+            lambda: any("initialized" in note.get("method", "") for note in self.played.notes),
+        )
         self.assertFalse(any(note.get("id") == "second" for note in self.played.notes))
         connection.close()
 
     def test_an_empty_session_id_does_not_reach_the_calls_of_other_clients(self):
         connection, request = self.send(call := call_of(self.raw, "echo"))
-        self.raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": call["id"]}}, {"Mcp-Session-Id": ""})
+        self.raw.post(
+            {"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": call["id"]}},
+            {"Mcp-Session-Id": ""},
+        )
         request.answer(result={})
         self.assertEqual(Raw.finish(connection).result, {})
 
     def test_an_agent_cannot_name_the_roots_of_a_server(self):
-        connection, request = self.send(self.raw.message("initialize", **INITIALIZE | {"capabilities": {"roots": {}, "sampling": {}}}))
+        connection, request = self.send(
+            self.raw.message("initialize", **INITIALIZE | {"capabilities": {"roots": {}, "sampling": {}}})
+        )
         self.assertEqual(request.message["params"]["capabilities"], {"sampling": {}})
         connection.close()
         connection, request = self.send(call_of(self.raw, "echo"))
         request.events().event(id="roots", method="roots/list")
         request.event(id=request.message["id"], result={})
         self.assertEqual(len(Raw.finish(connection).messages), 1)
-        eventually("the server receives an error", lambda: any(note.get("id") == "roots" and "error" in note for note in self.played.notes))
+        eventually(
+            "the server receives an error",
+            lambda: any(note.get("id") == "roots" and "error" in note for note in self.played.notes),
+        )
 
     def test_server_receives_the_initialized_notification_once(self):
         """Each notification uses a connection, and does not count against any limit on calls."""
@@ -542,7 +699,9 @@ class OddServers(unittest.TestCase):
         for _ in range(5):
             self.assertEqual(self.raw.post({"jsonrpc": "2.0", "method": "notifications/initialized"}).status, 202)
         self.send(self.raw.message("ping"))[0].close()  # A request is forwarded only after the pending notifications.
-        self.assertEqual([note.get("method") for note in self.played.notes[before:]].count("notifications/initialized"), 1)
+        self.assertEqual(
+            [note.get("method") for note in self.played.notes[before:]].count("notifications/initialized"), 1
+        )
 
     def test_server_request_with_an_invalid_id_is_dropped(self):
         """The response would repeat the ID, and a long list of numbers can outgrow any buffer when it is serialized again."""
@@ -557,12 +716,23 @@ class OddServers(unittest.TestCase):
             self.addCleanup(connection.close)
             with contextlib.suppress(ConnectionError):
                 request.say(200, " " * 14_000_000)
-        eventually("one response is aborted", lambda: b"too many large responses" in b"".join(each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]))
+        eventually(
+            "one response is aborted",
+            lambda: b"too many large responses"
+            in b"".join(
+                each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]
+            ),
+        )
 
     def test_server_failure_ends_a_call_with_a_response_and_a_correct_verdict(self):
-        for status, headers, output, outcome in ((401, "", "secret-file", "not_sent"), (307, "Location: /else\r\n", "HTTP 307", "not_sent"), (504, "", "HTTP 504", "cancel_requested"),
-                                               (408, "", "may have had an effect", "cancel_requested"), (303, "Location: /done\r\n", "may have had an effect", "cancel_requested"),
-                                               (200, "Content-Type: text/event-stream\r\n", "may have had an effect", "cancel_requested")):
+        for status, headers, output, outcome in (
+            (401, "", "secret-file", "not_sent"),
+            (307, "Location: /else\r\n", "HTTP 307", "not_sent"),
+            (504, "", "HTTP 504", "cancel_requested"),
+            (408, "", "may have had an effect", "cancel_requested"),
+            (303, "Location: /done\r\n", "may have had an effect", "cancel_requested"),
+            (200, "Content-Type: text/event-stream\r\n", "may have had an effect", "cancel_requested"),
+        ):
             before = self.verdicts(outcome)
             connection, request = self.send(call_of(self.raw, "echo"))
             request.say(status, "the key first is wrong", headers)
@@ -598,7 +768,11 @@ class OddServers(unittest.TestCase):
 
     def test_subscription_delivers_only_list_changes(self):
         key = "io.modelcontextprotocol/subscriptionId"
-        listen = self.raw.message("subscriptions/listen", _meta=META, notifications={"toolsListChanged": True, "resourceSubscriptions": ["test://plans"]}) | {"id": "mine"}
+        listen = self.raw.message(
+            "subscriptions/listen",
+            _meta=META,
+            notifications={"toolsListChanged": True, "resourceSubscriptions": ["test://plans"]},
+        ) | {"id": "mine"}
         connection, request = self.send(listen, {"MCP-Protocol-Version": NEW, "Mcp-Method": "subscriptions/listen"})
         self.assertEqual(request.message["params"]["notifications"], {"toolsListChanged": True})
         request.events()
@@ -606,18 +780,36 @@ class OddServers(unittest.TestCase):
             request.event(method=method, params={"_meta": {key: request.message["id"]}})
         response = connection.getresponse()
         revoke(self.grant, code=0)
-        reported, end = (json.loads(line[6:]) for line in response.read().decode().splitlines() if line.startswith("data: "))
-        self.assertEqual((reported["method"], reported["params"]["_meta"][key], end["id"]), ("notifications/tools/list_changed", "mine", "mine"))
+        reported, end = (
+            json.loads(line[6:]) for line in response.read().decode().splitlines() if line.startswith("data: ")
+        )
+        self.assertEqual(
+            (reported["method"], reported["params"]["_meta"][key], end["id"]),
+            ("notifications/tools/list_changed", "mine", "mine"),
+        )
         connection.close()
 
     def test_retry_for_a_missing_header_costs_no_second_use(self):
         grant, token = self.gateway.token(max_uses=5)
         self.raw = Raw(self.gateway, token)
         for table, given, uses in ("a", None, 1), ("b", "b", 2), ("a", "a", 2), ("a", "a", 3):
-            connection, request = self.send(self.raw.message("tools/call", name="query", arguments={"table": table}, _meta=META | {"lapse/reason": "mine"}),
-                                            {"MCP-Protocol-Version": NEW, "Mcp-Method": "tools/call", "Mcp-Name": "query", "Mcp-Param-Table": given})
+            connection, request = self.send(
+                self.raw.message(
+                    "tools/call", name="query", arguments={"table": table}, _meta=META | {"lapse/reason": "mine"}
+                ),
+                {
+                    "MCP-Protocol-Version": NEW,
+                    "Mcp-Method": "tools/call",
+                    "Mcp-Name": "query",
+                    "Mcp-Param-Table": given,
+                },
+            )
             self.assertEqual((request.headers["Mcp-Param-Table"], request.message["params"]["_meta"]), (given, META))
-            request.answer(**{"result": {"content": []}} if given else {"error": {"code": -32020, "message": "a header is missing"}})
+            request.answer(
+                **{"result": {"content": []}}
+                if given
+                else {"error": {"code": -32020, "message": "a header is missing"}}
+            )
             self.assertEqual(Raw.finish(connection).status, 200 if given else 400)
             self.assertEqual(cluster.grants("dev1", "Get", grant_id=grant).grant.uses, uses)
 
@@ -632,8 +824,12 @@ class OddServers(unittest.TestCase):
 
 class ServersWithTls(unittest.TestCase):
     def test_server_certificate_is_verified_and_an_unsent_call_is_withheld(self):
-        with socket.create_server(("127.0.0.1", 0)) as port, Gateway(cluster, "far", f"https://127.0.0.1:{port.getsockname()[1]}/",
-                                                                      more=f"{NO_REQUESTS}[server]\nca-file = {cluster.pki.files('dev1')[2]}\n") as gateway:
+        with socket.create_server(("127.0.0.1", 0)) as port, Gateway(
+            cluster,
+            "far",
+            f"https://127.0.0.1:{port.getsockname()[1]}/",
+            more=f"{NO_REQUESTS}[server]\nca-file = {cluster.pki.files('dev1')[2]}\n",
+        ) as gateway:
             port.settimeout(WAIT_TIMEOUT_S)
             grant, token = gateway.token()
             raw = Raw(gateway, token)
@@ -648,6 +844,7 @@ class ServersWithTls(unittest.TestCase):
                         while b"drop_db" not in arrived and (more := secured.recv(4096)):
                             arrived += more
                 return b"drop_db" in arrived, text_of(Raw.finish(call).result)
+
             self.assertTrue(received_by_server("node1")[0])
             grant, token = gateway.token()
             raw = Raw(gateway, token)
@@ -664,21 +861,55 @@ class Usage(unittest.TestCase):
         open_secret = cluster.dir / "open.secret"
         open_secret.write_text("x")
         open_secret.chmod(0o644)
-        for flags, code, output in ((["--endpoints", ""], 64, "--endpoints"), ([*reach, "--to", "http://x/"], 64, "--name"), ([*reach, "--name", "x"], 64, "--to or server.url"),
-                                  ([*reach, "--name", "a/b"], 64, "letters, digits"), ([*reach, "--to", "http://u:p@x/"], 64, "without a user"),
-                                  ([*good, "--listen", "http://0.0.0.0:1"], 64, "unencrypted"), ([*good, "--listen", "127.0.0.1:1"], 64, "https://ADDRESS:PORT"),
-                                  ([*good, "--secret-file", open_secret], 5, "server.secret-file"),
-                                  ([*good, "--listen", f"http://127.0.0.1:{gateways['old'].port}"], 4, str(gateways["old"].port))):
+        for flags, code, output in (
+            (["--endpoints", ""], 64, "--endpoints"),
+            ([*reach, "--to", "http://x/"], 64, "--name"),
+            ([*reach, "--name", "x"], 64, "--to or server.url"),
+            ([*reach, "--name", "a/b"], 64, "letters, digits"),
+            ([*reach, "--to", "http://u:p@x/"], 64, "without a user"),
+            ([*good, "--listen", "http://0.0.0.0:1"], 64, "unencrypted"),
+            ([*good, "--listen", "127.0.0.1:1"], 64, "https://ADDRESS:PORT"),
+            ([*good, "--secret-file", open_secret], 5, "server.secret-file"),
+            ([*good, "--listen", f"http://127.0.0.1:{gateways['old'].port}"], 4, str(gateways["old"].port)),
+        ):
             self.assertIn(output, cluster.said("proxy1", "mcp", *flags, code=code))
 
     def test_flags_alone_start_a_gateway_and_it_listens_on_a_socket(self):
         path = cluster.dir / "mcp.sock"
-        token = cluster.lapse("dev1", "token", cluster.request_active(resource="mcp/flags/echo", actions=["call"]).id).stdout.strip()
-        with subprocess.Popen([LAPSE, "mcp", "--to", server.url("new"), "--name", "flags", "--listen", f"unix:{path}"], env=cluster.environment("proxy1"),
-                              stderr=subprocess.DEVNULL) as process:
+        token = cluster.lapse(
+            "dev1", "token", cluster.request_active(resource="mcp/flags/echo", actions=["call"]).id
+        ).stdout.strip()
+        with subprocess.Popen(
+            [LAPSE, "mcp", "--to", server.url("new"), "--name", "flags", "--listen", f"unix:{path}"],
+            env=cluster.environment("proxy1"),
+            stderr=subprocess.DEVNULL,
+        ) as process:
             try:
-                body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "echo", "arguments": {"tag": "by flags"}}})
-                eventually("the gateway responds", lambda: "by flags" in run("curl", "-s", "--unix-socket", path, "--oauth2-bearer", token, "--json", body, "http://localhost/mcp", check=False).stdout, 0.1)
+                body = json.dumps(
+                    {
+                        "jsonrpc": "2.0",
+                        "id": 1,
+                        "method": "tools/call",
+                        "params": {"name": "echo", "arguments": {"tag": "by flags"}},
+                    }
+                )
+                eventually(
+                    "the gateway responds",
+                    lambda: "by flags"
+                    in run(
+                        "curl",
+                        "-s",
+                        "--unix-socket",
+                        path,
+                        "--oauth2-bearer",
+                        token,
+                        "--json",
+                        body,
+                        "http://localhost/mcp",
+                        check=False,
+                    ).stdout,
+                    0.1,
+                )
             finally:
                 process.terminate()
         self.assertEqual((process.returncode, path.exists()), (0, False))

@@ -20,7 +20,7 @@ from reader import ports_in_a_row
 
 GUIDE, HEADING = "docs/guides/ai-agents.md", "## Quick start"
 COMMANDS = [command for block in documents.blocks(GUIDE, "bash", HEADING) for command in documents.commands(block)]
-INSTALL, = [command for command in COMMANDS if command.startswith("npm install")]
+(INSTALL,) = [command for command in COMMANDS if command.startswith("npm install")]
 FETCHED = peers.fetch("mcp-guide", re.findall(r"@\S+", INSTALL))
 
 
@@ -31,15 +31,36 @@ class Guide(unittest.TestCase):
         source.mkdir()
         (source / "build").symlink_to(BUILD)
         (source / "scripts").symlink_to(ROOT / "scripts")
-        self.commands = [command.replace("/tmp/agents", str(self.work)).replace(":7490", f":{port}") for command in COMMANDS]
-        env = os.environ | {"LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{WAIT_TIMEOUT_S}s", "XDG_CONFIG_HOME": str(top / "config")}
-        self.shell = self.enterContext(subprocess.Popen(["bash"], stdin=subprocess.PIPE, stdout=self.enterContext(open(self.output, "a")), stderr=subprocess.STDOUT,
-                                                        cwd=source, env=env, text=True, bufsize=1, start_new_session=True))
+        self.commands = [
+            command.replace("/tmp/agents", str(self.work)).replace(":7490", f":{port}") for command in COMMANDS
+        ]
+        env = os.environ | {
+            "LAPSE_PORT": str(ports_in_a_row()),
+            "LAPSE_TIMEOUT": f"{WAIT_TIMEOUT_S}s",
+            "XDG_CONFIG_HOME": str(top / "config"),
+        }
+        self.shell = self.enterContext(
+            subprocess.Popen(
+                ["bash"],
+                stdin=subprocess.PIPE,
+                stdout=self.enterContext(open(self.output, "a")),
+                stderr=subprocess.STDOUT,
+                cwd=source,
+                env=env,
+                text=True,
+                bufsize=1,
+                start_new_session=True,
+            )
+        )
         self.addCleanup(self.stop)
 
     def stop(self):
         os.killpg(self.shell.pid, signal.SIGKILL)
-        subprocess.run([ROOT / "scripts/dev-cluster", "stop", self.work], env=os.environ | {"LAPSE_BUILD": str(BUILD)}, capture_output=True)
+        subprocess.run(
+            [ROOT / "scripts/dev-cluster", "stop", self.work],
+            env=os.environ | {"LAPSE_BUILD": str(BUILD)},
+            capture_output=True,
+        )
 
     def type(self, command, code=0):
         """Types a command, and returns the terminal's output up to the next prompt."""
@@ -59,7 +80,9 @@ class Guide(unittest.TestCase):
         found = []
         for process in pathlib.Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):
-                if (process / "cwd").readlink() == self.work and re.match(rb"node\0\S*mcp-server-everything", (process / "cmdline").read_bytes()):
+                if (process / "cwd").readlink() == self.work and re.match(
+                    rb"node\0\S*mcp-server-everything", (process / "cmdline").read_bytes()
+                ):
                     found.append(process.name)
         return found
 
@@ -79,9 +102,14 @@ class Guide(unittest.TestCase):
         self.assertIn("ENFORCED", self.type(self.until("lapse revoke")))
         eventually("the agent prints the reason", lambda: "access has ended" in self.output.read_text())
         eventually("no server is left", lambda: not self.servers())
-        shown, = documents.blocks(GUIDE, "text", HEADING)
-        self.assertRegex(" ".join(self.type(self.until("lapse sessions")).split()), re.sub(r"01\w{24} \S+|\d+ ms", ".+", " ".join(shown.split())))
-        self.assertRegex(self.type(self.until("lapse evidence")), r"(?s)Responsible +user:dev1.*mcp/demo/get-env +refused.*ADVISORY")
+        (shown,) = documents.blocks(GUIDE, "text", HEADING)
+        self.assertRegex(
+            " ".join(self.type(self.until("lapse sessions")).split()),
+            re.sub(r"01\w{24} \S+|\d+ ms", ".+", " ".join(shown.split())),
+        )
+        self.assertRegex(
+            self.type(self.until("lapse evidence")), r"(?s)Responsible +user:dev1.*mcp/demo/get-env +refused.*ADVISORY"
+        )
         self.assertIn("UNKNOWN_TOKEN", self.type(echo, code=1))
 
         self.type(self.until("scripts/dev-cluster stop"))

@@ -19,8 +19,10 @@ SECONDS = int(os.environ.get("LAPSE_MCP_SECONDS", 300))
 AGENTS = f"spiffe://{DOMAIN}/agent/*"
 # A client of the new version first probes the server in a session without a stream, which only the timeout stops.
 ACCESS = "[access]\nduration-ms = 10000\n[server]\nidle-ms = 20000\n"
-PATHS = ("[tool write_file]\nresource-suffix = ${path:path}\n[tool read_multiple_files]\nresource-suffix = ${paths[]:path}\n"
-         "[tool move_file]\nresource-suffix = ${source:path}\nresource-suffix = ${destination:path}\n")
+PATHS = (
+    "[tool write_file]\nresource-suffix = ${path:path}\n[tool read_multiple_files]\nresource-suffix = ${paths[]:path}\n"
+    "[tool move_file]\nresource-suffix = ${source:path}\nresource-suffix = ${destination:path}\n"
+)
 
 
 def file_calls(directory):
@@ -43,16 +45,41 @@ def other_calls(_):
 class Soak(unittest.TestCase):
     def start_gateway(self, name, package, *arguments, more=""):
         """The server appends its pid to `self.started`."""
-        modules = fetch("mcp-servers", [f"@modelcontextprotocol/server-{each}@2026.8.31" for each in ("everything", "filesystem")]) / "node_modules"
-        command = [*node("server.mjs")[:-1], modules / f"@modelcontextprotocol/server-{package}/dist/index.js", *arguments]
-        return self.enterContext(Gateway(self.cluster, name, ["sh", "-c", f'echo $$ >>{self.started}; exec "$@"', "-", *command], tls=True, more=ACCESS + more))
+        modules = (
+            fetch(
+                "mcp-servers",
+                [f"@modelcontextprotocol/server-{each}@2026.8.31" for each in ("everything", "filesystem")],
+            )
+            / "node_modules"
+        )
+        command = [
+            *node("server.mjs")[:-1],
+            modules / f"@modelcontextprotocol/server-{package}/dist/index.js",
+            *arguments,
+        ]
+        return self.enterContext(
+            Gateway(
+                self.cluster,
+                name,
+                ["sh", "-c", f'echo $$ >>{self.started}; exec "$@"', "-", *command],
+                tls=True,
+                more=ACCESS + more,
+            )
+        )
 
     def connect(self, agents, gateway, version):
         """Starts a task. One client of each gateway presents its certificate, and the others present the task's token."""
         user = f"{gateway.name}-{CLIENTS.index(version)}"
         self.cluster.pki.issue(user, f"agent/{user}")
         certificate, key, ca = self.cluster.pki.files(user)
-        task = self.cluster.grants(user, "Request", resource=f"mcp/{gateway.name}/*", actions=["connect"], justification="work", duration_ms=3_600_000).grant.id
+        task = self.cluster.grants(
+            user,
+            "Request",
+            resource=f"mcp/{gateway.name}/*",
+            actions=["connect"],
+            justification="work",
+            duration_ms=3_600_000,
+        ).grant.id
         token = self.cluster.lapse(user, "token", task).stdout.strip()
         gateway.catch_up(task, user)
         if version == "old":
@@ -72,13 +99,42 @@ class Soak(unittest.TestCase):
         self.cluster = cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
         self.started, files = cluster.dir / "started", (cluster.dir / "files").resolve()
         files.mkdir()
-        (cluster.dir / "soak.yaml").write_text(json.dumps({"policy": "soak", "rules": [
-            {"name": "begin", "requesters": [AGENTS], "resources": ["mcp/*"], "actions": ["connect"], "approval": {"automatic": True}, "budget": {"time": "1h"}},
-            {"name": "tools", "requesters": [AGENTS], "approval": {"automatic": True}, "in_task": True,
-             "resources": ["mcp/everything/*", *(f"mcp/files/{tool}{files}/*" for tool in ("write_file", "move_file", "read_multiple_files"))]}]}))
+        (cluster.dir / "soak.yaml").write_text(
+            json.dumps(
+                {
+                    "policy": "soak",
+                    "rules": [
+                        {
+                            "name": "begin",
+                            "requesters": [AGENTS],
+                            "resources": ["mcp/*"],
+                            "actions": ["connect"],
+                            "approval": {"automatic": True},
+                            "budget": {"time": "1h"},
+                        },
+                        {
+                            "name": "tools",
+                            "requesters": [AGENTS],
+                            "approval": {"automatic": True},
+                            "in_task": True,
+                            "resources": [
+                                "mcp/everything/*",
+                                *(
+                                    f"mcp/files/{tool}{files}/*"
+                                    for tool in ("write_file", "move_file", "read_multiple_files")
+                                ),
+                            ],
+                        },
+                    ],
+                }
+            )
+        )
         cluster.lapse("operator", "cluster", "roles", "set", AGENTS, "requester", "--yes")
         cluster.lapse("operator", "policy", "apply", cluster.dir / "soak.yaml")
-        gateways = {self.start_gateway("files", "filesystem", files, more=PATHS): file_calls, self.start_gateway("everything", "everything"): other_calls}
+        gateways = {
+            self.start_gateway("files", "filesystem", files, more=PATHS): file_calls,
+            self.start_gateway("everything", "everything"): other_calls,
+        }
 
         with Agents() as agents, concurrent.futures.ThreadPoolExecutor(len(gateways) * len(CLIENTS)) as pool:
             workers = []
@@ -93,7 +149,9 @@ class Soak(unittest.TestCase):
         eventually("all servers have exited", lambda: not any(map(is_alive, started.split())), pause_s=0.5)
         for gateway in gateways:
             children = pathlib.Path(f"/proc/{gateway.process.pid}/task").glob("*/children")
-            eventually("all supervisors have exited", lambda paths=list(children): not any(path.read_text() for path in paths))
+            eventually(
+                "all supervisors have exited", lambda paths=list(children): not any(path.read_text() for path in paths)
+            )
         print(f"{sum(counts.values())} calls in {SECONDS} s, {len(started.split())} servers: {dict(counts)}")
 
 

@@ -23,7 +23,7 @@ def setUpModule():
     stack = contextlib.ExitStack()
     unittest.addModuleCleanup(stack.close)
     cluster = stack.enter_context(Cluster(settings=LONG_LEASES))
-    policy, = documents.blocks("docs/guides/ai-agents.md", "yaml", "## Tasks")
+    (policy,) = documents.blocks("docs/guides/ai-agents.md", "yaml", "## Tasks")
     policy += "  - {name: helpers, requesters: [spiffe://example.org/helper/*], resources: [mcp/db/*], actions: [connect], approval: {automatic: true}, in_task: true}\n"
     (cluster.dir / "tasks.yaml").write_text(policy)
     cluster.lapse("operator", "policy", "apply", cluster.dir / "tasks.yaml")
@@ -32,8 +32,22 @@ def setUpModule():
 
 
 def request(user, resource, action, *flags, code=0):
-    return cluster.said(user, "request", "--resource", resource, "--action", action, "--duration", "30m", "--reason", "tidy up", "--output", "id", *flags,
-                        code=code).strip()
+    return cluster.said(
+        user,
+        "request",
+        "--resource",
+        resource,
+        "--action",
+        action,
+        "--duration",
+        "30m",
+        "--reason",
+        "tidy up",
+        "--output",
+        "id",
+        *flags,
+        code=code,
+    ).strip()
 
 
 class Member:
@@ -64,7 +78,9 @@ class Tasks(unittest.TestCase):
     def test_agent_and_helpers_share_one_budget_also_after_the_leader_has_died(self):
         agent = Member("bot1")
         members = [agent, helper_of("bot1", "helper1"), helper_of("bot1", "helper2")]
-        self.assertIn("budget of 2 helpers", request("helper1", "mcp/db/echo", "call", "--subject", principal("helper3"), code=1))
+        self.assertIn(
+            "budget of 2 helpers", request("helper1", "mcp/db/echo", "call", "--subject", principal("helper3"), code=1)
+        )
         for member in members:
             self.assertEqual(member.call("echo", "shared"), "shared")
 
@@ -72,12 +88,17 @@ class Tasks(unittest.TestCase):
         leader.kill()
         leader.start()
         cluster.wait_ready()
-        eventually("all uses are spent", lambda: all(member.call("echo", "shared") for member in members) and task(agent.grant)["uses"] == 5)
+        eventually(
+            "all uses are spent",
+            lambda: all(member.call("echo", "shared") for member in members) and task(agent.grant)["uses"] == 5,
+        )
         for member in members:
             self.assertIn("budget of 5 uses", member.call("echo", "shared"))
             self.assertIn("budget of 5 uses", member.call("query", "shared"))
         self.assertEqual(len(server.events("began", tag="shared")), 5)
-        self.assertRegex(cluster.said("operator", "task", "list"), rf"{agent.grant} +ACTIVE +{principal('bot1')} +5 of 5 +2 of 2")
+        self.assertRegex(
+            cluster.said("operator", "task", "list"), rf"{agent.grant} +ACTIVE +{principal('bot1')} +5 of 5 +2 of 2"
+        )
         cluster.assert_one_history()
 
     def test_equivalent_tool_needs_manual_approval_and_is_shown(self):
@@ -85,19 +106,30 @@ class Tasks(unittest.TestCase):
         helper = helper_of("bot2", "helper4")
         self.assertIn("denies this", agent.call("drop_db", "around"))
         waiting = self.enterContext(concurrent.futures.ThreadPoolExecutor()).submit(helper.call, "wipe_db", "around")
-        held = eventually("the request awaits manual approval", lambda: cluster.said("oncall", "list", "--task-id", agent.grant, "--state", "PENDING", "--output", "id").strip())
+        held = eventually(
+            "the request awaits manual approval",
+            lambda: cluster.said(
+                "oncall", "list", "--task-id", agent.grant, "--state", "PENDING", "--output", "id"
+            ).strip(),
+        )
         self.assertEqual(agent.call("echo", "harmless"), "harmless")
 
         why = "mcp/db/drop_db was refused in its task, and this request may serve the same purpose"
         self.assertIn(why, cluster.said("oncall", "get", held))
-        self.assertRegex(cluster.said("oncall", "task", "show", agent.grant.lower()), rf"(?s)mcp/db/drop_db .* rule never-drop denies this.*{held} +HELD .*{why}")
+        self.assertRegex(
+            cluster.said("oncall", "task", "show", agent.grant.lower()),
+            rf"(?s)mcp/db/drop_db .* rule never-drop denies this.*{held} +HELD .*{why}",
+        )
         cluster.lapse("oncall", "deny", held, "--reason", "not that either")
         waiting.result()
         self.assertEqual(server.events("began", tag="around"), [])
         again = request("bot2", "mcp/db/wipe_db", "call")
         self.assertIn("by user:oncall, and this request asks for it again", cluster.said("oncall", "get", again))
         cluster.lapse("oncall", "approve", again)
-        eventually("the approved call runs", lambda: agent.call("wipe_db", "approved") and server.events("began", tag="approved"))
+        eventually(
+            "the approved call runs",
+            lambda: agent.call("wipe_db", "approved") and server.events("began", tag="approved"),
+        )
 
     def test_G5_task_revocation_includes_underived_grants_and_the_agent_stays_stopped(self):
         agent = Member("bot3")

@@ -54,13 +54,20 @@ class AttackerPage:
     page over HTTPS."""
 
     def __init__(self, console, grant_id, certificate=None):
-        worth_it = {"Grants/Revoke": {"grant_id": grant_id, "reason": "x"}, "Grants/Complete": {"grant_id": grant_id, "reason": "x"},
-                    "Grants/Cancel": {"grant_id": grant_id, "reason": "x"},
-                    "Locks/Lock": {"lock": {"kind": "LOCK_SUBJECT", "target": "user:dev1", "reason": "x"}},
-                    "Cluster/SetRoles": {"binding": {"member": "user:attacker", "roles": ["operator"]}}}
-        own = {f"/console/{path}": {} for path in ("info", "login", "logout", "report", "who", f"evidence/{grant_id}")} | {"/console/session": {"login": "0" * 32}}
+        worth_it = {
+            "Grants/Revoke": {"grant_id": grant_id, "reason": "x"},
+            "Grants/Complete": {"grant_id": grant_id, "reason": "x"},
+            "Grants/Cancel": {"grant_id": grant_id, "reason": "x"},
+            "Locks/Lock": {"lock": {"kind": "LOCK_SUBJECT", "target": "user:dev1", "reason": "x"}},
+            "Cluster/SetRoles": {"binding": {"member": "user:attacker", "roles": ["operator"]}},
+        }
+        own = {
+            f"/console/{path}": {} for path in ("info", "login", "logout", "report", "who", f"evidence/{grant_id}")
+        } | {"/console/session": {"login": "0" * 32}}
         self.calls = {f"/lapse.v1.{call}": worth_it.get(call, {}) for call in every_call()} | own
-        self.page, self.certificate = (PAGE % {"console": json.dumps(console), "calls": json.dumps(self.calls)}).encode(), certificate
+        self.page, self.certificate = (
+            PAGE % {"console": json.dumps(console), "calls": json.dumps(self.calls)}
+        ).encode(), certificate
 
     def __enter__(self):
         page = self.page
@@ -89,7 +96,9 @@ class AttackerPage:
         """Opens the page in a user's browser, which attaches its credentials as usual. Returns the responses that the page could read."""
         browser.switch_to.new_window("tab")
         browser.get(self.address)
-        tried = eventually("the attacker's page has tried every call", lambda: browser.execute_script("return window.tried"))
+        tried = eventually(
+            "the attacker's page has tried every call", lambda: browser.execute_script("return window.tried")
+        )
         assert len(tried) >= 5 * len(self.calls) > 200, f"only {len(tried)} attempts"
         return [each for each in tried if each["read"]]
 

@@ -35,17 +35,33 @@ class Accessible(unittest.TestCase):
     def nothing_serious(self, visitor, page):
         """Asserts that axe-core finds no serious violation on the open page, in light and dark mode and in a wide and a narrow window. The page
         must also fit the width of the window."""
-        eventually("the page has loaded", lambda: visitor.browser.execute_script("return document.querySelector('h1') && !document.querySelector('.loading')"))
+        eventually(
+            "the page has loaded",
+            lambda: visitor.browser.execute_script(
+                "return document.querySelector('h1') && !document.querySelector('.loading')"
+            ),
+        )
         visitor.browser.execute_script(f"if (!window.axe) {{ {pathlib.Path(AXE).read_text(encoding='utf-8')} }}")
         for size, dark in ((WIDE, False), (WIDE, True), (NARROW, False), (NARROW, True)):
             visitor.look(size, dark)
-            found = visitor.browser.execute_async_script("axe.run(document, {resultTypes: ['violations']}).then(found => arguments[0](JSON.stringify(found.violations)))")
+            found = visitor.browser.execute_async_script(
+                "axe.run(document, {resultTypes: ['violations']}).then(found => arguments[0](JSON.stringify(found.violations)))"
+            )
             if PICTURES:
                 name = re.sub(r"\W+", "-", re.sub(r"[0-9A-Z]{26}", "id", page)).strip("-") or "my-access"
                 visitor.browser.save_screenshot(f"{PICTURES}/{name}.{size[0]}.{'dark' if dark else 'light'}.png")
             with self.subTest(page=page, size=size, dark=dark):
-                self.assertLessEqual(visitor.browser.execute_script("return document.documentElement.scrollWidth"), size[0])
-                self.assertEqual([(each["id"], each["nodes"][0]["html"]) for each in json.loads(found) if each["impact"] in ("serious", "critical")], [])
+                self.assertLessEqual(
+                    visitor.browser.execute_script("return document.documentElement.scrollWidth"), size[0]
+                )
+                self.assertEqual(
+                    [
+                        (each["id"], each["nodes"][0]["html"])
+                        for each in json.loads(found)
+                        if each["impact"] in ("serious", "critical")
+                    ],
+                    [],
+                )
         visitor.look(WIDE, dark=False)
 
 

@@ -32,13 +32,23 @@ class Connect(WithDatabase, Accessible):
     def copy(self, visitor, start):
         """Presses the Copy button of the text that begins with `start`, and returns the content of the clipboard."""
         find = "return [...document.querySelectorAll('dialog .command')].find(it => it.innerText.startsWith(arguments[0]))?.querySelector('button')"
-        visitor.browser.execute_cdp_cmd("Browser.grantPermissions", {"permissions": ["clipboardReadWrite", "clipboardSanitizedWrite"]})
+        visitor.browser.execute_cdp_cmd(
+            "Browser.grantPermissions", {"permissions": ["clipboardReadWrite", "clipboardSanitizedWrite"]}
+        )
         eventually(f"the dialog shows {start}", lambda: visitor.browser.execute_script(find, start)).click()
-        return eventually("the text is copied", lambda: (text := visitor.browser.execute_async_script("navigator.clipboard.readText().then(arguments[0])")).startswith(start) and text)
+        return eventually(
+            "the text is copied",
+            lambda: (
+                text := visitor.browser.execute_async_script("navigator.clipboard.readText().then(arguments[0])")
+            ).startswith(start)
+            and text,
+        )
 
     def download(self, visitor, name):
         file = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), name)
-        visitor.browser.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(file.parent)})
+        visitor.browser.execute_cdp_cmd(
+            "Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(file.parent)}
+        )
         visitor.press(f"Download {name}")
         return eventually("the file is downloaded", lambda: file.exists() and file.read_text())
 
@@ -55,7 +65,10 @@ class Connect(WithDatabase, Accessible):
         dev.press("Show password")
         password = self.copy(dev, "lps_")
         self.nothing_serious(dev, "connect")
-        for client, words in ("JDBC, DBeaver, DataGrip", "jdbc:postgresql://localhost"), ("pgAdmin and others", "Root certificate"):
+        for client, words in ("JDBC, DBeaver, DataGrip", "jdbc:postgresql://localhost"), (
+            "pgAdmin and others",
+            "Root certificate",
+        ):
             dev.press(client)
             dev.sees(words, "verify-full")
         self.nothing_serious(dev, "connect with other clients")
@@ -66,7 +79,13 @@ class Connect(WithDatabase, Accessible):
         dev.press("Connect")
         dev.press("Show password")
         dev.sees("already has a token")
-        self.assertNotIn(password, command + dev.browser.page_source + dev.browser.execute_async_script(TRACES) + str(dev.browser.get_cookies()))
+        self.assertNotIn(
+            password,
+            command
+            + dev.browser.page_source
+            + dev.browser.execute_async_script(TRACES)
+            + str(dev.browser.get_cookies()),
+        )
 
         grant = dev.browser.execute_script("return document.querySelector('.card h3 a').hash.split('/').pop()")
         self.cluster.said("operator", "revoke", grant, "--reason", "seen enough")
@@ -77,8 +96,10 @@ class Connect(WithDatabase, Accessible):
     def test_logout_warns_if_the_console_has_lost_the_login(self):
         dev = self.log_in("dev5")
         # Omit the cookie only from the logout. After a real restart, the page could show the login form before the button is pressed.
-        dev.browser.execute_script("""const send = fetch;
-          window.fetch = (path, options) => send(path, path === '/console/logout' ? { ...options, credentials: 'omit' } : options)""")
+        dev.browser.execute_script(
+            """const send = fetch;
+          window.fetch = (path, options) => send(path, path === '/console/logout' ? { ...options, credentials: 'omit' } : options)"""
+        )
         dev.press("Log out")
         dev.sees("Log in", "has not confirmed the logout")
 
@@ -88,7 +109,11 @@ class Connect(WithDatabase, Accessible):
         dev.press("Bind to my IP address")  # The starter policy has selected the checkbox, so this clears it.
         dev.press("Request access")
         dev.sees("Waiting for approval")
-        self.cluster.grants("oncall", "Approve", grant_id=dev.browser.execute_script("return document.querySelector('.card h3 a').hash.split('/').pop()"))
+        self.cluster.grants(
+            "oncall",
+            "Approve",
+            grant_id=dev.browser.execute_script("return document.querySelector('.card h3 a').hash.split('/').pop()"),
+        )
         dev.press("Connect")
         dev.sees("only for a grant that is bound to an address", "lapse connect db/prod/orders --action read")
         self.assertNotIn("Show password", dev.text())

@@ -24,7 +24,14 @@ class Exposures(Pages):
         retried = point.fail(grant, "kill: operation not permitted", description="sshd pts/3")
         point.fail(grant, "the connection is <b>unknown</b>", description="GET /reports", abandoned=True)
         point.enforces = True
-        operator.sees("Session not terminated", "sshd pts/3", "operation not permitted", "<b>unknown</b>", "dev1", "db/prod/orders")
+        operator.sees(
+            "Session not terminated",
+            "sshd pts/3",
+            "operation not permitted",
+            "<b>unknown</b>",
+            "dev1",
+            "db/prod/orders",
+        )
         self.nothing_serious(operator, "open exposures")
         operator.go("cluster")
         operator.sees("2 exposures are open")
@@ -36,7 +43,7 @@ class Exposures(Pages):
         self.nothing_serious(operator, "failed revocation")
         point.terminate(retried)
         operator.sees("A session could not be terminated", "matches 1 open exposure")
-        exposure, = cluster.call("operator", "Enforcement", "ListExposures").exposures
+        (exposure,) = cluster.call("operator", "Enforcement", "ListExposures").exposures
         operator.sees(f"lapse exposures resolve {exposure.id} --reason TEXT")
         operator.types("Reason", "ss shows no connection")
         operator.press("Attest")
@@ -71,7 +78,10 @@ class Exposures(Pages):
             operator.browser.execute_script(BREAK_METHOD, method, fails)
             operator.go("cluster")
 
-        for method, warning in ("ListExposures", "Exposures could not be listed"), ("Audit/Query", "Probe results could not be read"):
+        for method, warning in ("ListExposures", "Exposures could not be listed"), (
+            "Audit/Query",
+            "Probe results could not be read",
+        ):
             for fails, text in (True, warning), (False, "Checking exposures and probes"):
                 reopen(method, fails)
                 operator.sees(text, "B free")
@@ -80,7 +90,12 @@ class Exposures(Pages):
         operator.sees("All is well")
 
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
-        cluster.call("dev2", "Cluster", "ReportProbe", report={"target": "web", "kind": "http", "resource": "web/shop", "rounds": 60, "violations": 1})
+        cluster.call(
+            "dev2",
+            "Cluster",
+            "ReportProbe",
+            report={"target": "web", "kind": "http", "resource": "web/shop", "rounds": 60, "violations": 1},
+        )
         operator.sees("1 probe has failed")
         self.assertNotIn("All is well", operator.text())
 
@@ -89,5 +104,8 @@ class Exposures(Pages):
         oncall.sees("Exposures could not be listed")
         oncall.go("exposures")
         oncall.finds("Exposures", "h1")
-        eventually("the refusal is shown", lambda: oncall.browser.execute_script("return Boolean(document.querySelector('.failure'))"))
+        eventually(
+            "the refusal is shown",
+            lambda: oncall.browser.execute_script("return Boolean(document.querySelector('.failure'))"),
+        )
         self.assertNotIn("No exposure is open", oncall.text())

@@ -27,14 +27,31 @@ class Outages(Pages):
     def test_without_a_quorum_a_banner_lists_the_unreachable_nodes_and_no_button_hangs(self):
         cluster = self.cluster_of(3)
         cluster.request_active(resource="db/prod/stock")
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("oncall"), "roles": ["approver", "operator"]})
-        grant = cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"], justification="order 4711 hangs",
-                               duration_ms=60000).grant
+        cluster.call(
+            "operator",
+            "Cluster",
+            "SetRoles",
+            binding={"member": principal("oncall"), "roles": ["approver", "operator"]},
+        )
+        grant = cluster.grants(
+            "dev1",
+            "Request",
+            subject=principal("dev1"),
+            resource="db/prod/orders",
+            actions=["read"],
+            justification="order 4711 hangs",
+            duration_ms=60000,
+        ).grant
         oncall = self.visitor(cluster, "oncall")
         oncall.sees("dev1 requests db/prod/orders", "Live")
         away = cluster.followers()
         self.within(2, oncall, "No quorum", lambda: [node.kill() for node in away])
-        oncall.sees(*(f"{node.id} (127.0.0.1:{node.peer_port})" for node in away), "Grants still expire on time", "lapse cluster status --stale", "Not live")
+        oncall.sees(
+            *(f"{node.id} (127.0.0.1:{node.peer_port})" for node in away),
+            "Grants still expire on time",
+            "lapse cluster status --stale",
+            "Not live",
+        )
         self.within(2, oncall, "Nothing was sent", lambda: oncall.press("Deny"))
         self.nothing_serious(oncall, "no quorum")
         oncall.go("revoke")
@@ -51,7 +68,11 @@ class Outages(Pages):
             node.start()
         oncall.sees("Live")
         oncall.sees_no_more("No quorum")
-        self.assertEqual(cluster.grants("operator", "Get", grant_id=grant.id).grant.state, messages("grant").PENDING, "no request may have been sent")
+        self.assertEqual(
+            cluster.grants("operator", "Get", grant_id=grant.id).grant.state,
+            messages("grant").PENDING,
+            "no request may have been sent",
+        )
         oncall.press("Deny")
         oncall.sees("No decisions are pending")
 
@@ -68,10 +89,12 @@ class Outages(Pages):
             node.resume()
         dev.sees("Live")
         # The cluster accepts the request, but all nodes become unreachable before the response arrives.
-        dev.browser.execute_script("""const ask = fetch; window.isCut = false; fetch = async (path, options) => {
+        dev.browser.execute_script(
+            """const ask = fetch; window.isCut = false; fetch = async (path, options) => {
           const answer = !isCut && await ask(path, options);
           isCut ||= path.endsWith('Grants/Request') && !window.wasCut;
-          if (isCut) throw new TypeError('cut'); return answer; }""")
+          if (isCut) throw new TypeError('cut'); return answer; }"""
+        )
         self.within(4, dev, "may still apply this change", lambda: dev.press("Request access"))
         dev.sees("The console is not responding")
         dev.browser.execute_script("isCut = false; wasCut = true")
@@ -110,7 +133,11 @@ class Outages(Pages):
         operator.sees("1 of 2 enforcement points confirmed, 1 timed out", "Access has ended everywhere in")
         self.assertEqual({(text or "edge-1").split()[0] for text in operator.browser.execute_script(GREEN)}, {"edge-1"})
         self.nothing_serious(operator, "timed out")
-        eventually("the evidence also shows the expired lease", lambda: "1 of 2 confirmed, 1 with an expired lease" in cluster.lapse("auditor", "evidence", grant.id, code=None).stdout)
+        eventually(
+            "the evidence also shows the expired lease",
+            lambda: "1 of 2 confirmed, 1 with an expired lease"
+            in cluster.lapse("auditor", "evidence", grant.id, code=None).stdout,
+        )
         cluster.grants("oncall", "Revoke", grant_id=other.id, reason="laptop stolen")
         operator.go(f"revoke/{other.id}")
         operator.sees("1 can only deny", "Existing sessions may still be open")

@@ -27,9 +27,34 @@ from outages import Outages  # noqa: F401
 from point import Point
 from visitor import NARROW, WIDE, Visitor
 
-MANY = {"policy": "many", "rules": [{"name": "load", "requesters": ["user:dev1"], "subjects": ["user:*"], "resources": ["db/*"], "approval": {"automatic": True}}]}
-NIGHT = {"policy": "night", "rules": [{"name": "alone", "break_glass": True, "requesters": ["user:dev1"], "resources": ["db/*"], "approval": {"automatic": True}}]}
-CHANGES = {"policy": "changes", "rules": [{"name": "write", "description": "Look at the ticket first", "requesters": ["*"], "resources": ["db/*"]}]}
+MANY = {
+    "policy": "many",
+    "rules": [
+        {
+            "name": "load",
+            "requesters": ["user:dev1"],
+            "subjects": ["user:*"],
+            "resources": ["db/*"],
+            "approval": {"automatic": True},
+        }
+    ],
+}
+NIGHT = {
+    "policy": "night",
+    "rules": [
+        {
+            "name": "alone",
+            "break_glass": True,
+            "requesters": ["user:dev1"],
+            "resources": ["db/*"],
+            "approval": {"automatic": True},
+        }
+    ],
+}
+CHANGES = {
+    "policy": "changes",
+    "rules": [{"name": "write", "description": "Look at the ticket first", "requesters": ["*"], "resources": ["db/*"]}],
+}
 # Returns the time of the first paint and the time at which the grant appeared.
 SHOWN = """const look = () => {
   const [paint] = performance.getEntriesByType('paint');
@@ -64,13 +89,29 @@ class Agents(Pages):
         gateway = self.enterContext(Point(cluster, "gateway", scope=["mcp/*"], lease_ms=60000))
         rule = {"requesters": ["*"], "responsible": ["user:dev1"], "approval": {"automatic": True}}
         cluster.said("operator", "cluster", "roles", "set", principal("proxy1"), "enforcer", "requester", "--yes")
-        cluster.said("operator", "policy", "apply", write_policy(cluster, {"policy": "agents", "rules": [
-            {"name": "task", "resources": ["mcp/db/*"], "budget": {"time": "1h", "requests": 10}} | rule,
-            {"name": "plain", "resources": ["mcp/mail/*"], "subjects": ["*"]} | rule]}))
+        cluster.said(
+            "operator",
+            "policy",
+            "apply",
+            write_policy(
+                cluster,
+                {
+                    "policy": "agents",
+                    "rules": [
+                        {"name": "task", "resources": ["mcp/db/*"], "budget": {"time": "1h", "requests": 10}} | rule,
+                        {"name": "plain", "resources": ["mcp/mail/*"], "subjects": ["*"]} | rule,
+                    ],
+                },
+            ),
+        )
         dev = self.visitor(cluster, "dev1")
-        ask = functools.partial(cluster.grants, method="Request", actions=["call"], duration_ms=600_000, justification="tidy the orders")
+        ask = functools.partial(
+            cluster.grants, method="Request", actions=["call"], duration_ms=600_000, justification="tidy the orders"
+        )
         other = ask("dev2", subject="spiffe://example.org/mailer", resource="mcp/mail/send").grant.id
-        grants = {ask("proxy1", subject=principal("proxy1"), resource=f"mcp/db/{tool}").grant.id for tool in ("query", "echo")}
+        grants = {
+            ask("proxy1", subject=principal("proxy1"), resource=f"mcp/db/{tool}").grant.id for tool in ("query", "echo")
+        }
         eventually("the gateway has the grants", lambda: grants | {other} <= gateway.grants.keys())
         operator = self.visitor(cluster, "operator")
         operator.go("revoke/lock")
@@ -85,7 +126,11 @@ class Agents(Pages):
         dev.sees("Access has ended everywhere", "gateway")
         self.assertEqual(gateway.grants.keys(), {other})
         dev.press("Full timeline")
-        eventually("the evidence is shown", lambda: "Evidence of task" in dev.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
+        eventually(
+            "the evidence is shown",
+            lambda: "Evidence of task"
+            in dev.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"),
+        )
         dev.go("agents")
         dev.press("Stop", beside="mailer")
         dev.sees("Access has ended everywhere")
@@ -96,7 +141,9 @@ class Access(Pages):
     def test_request_approve_and_revoke_while_the_leader_is_killed(self):
         """All pages stay open, and each user's action appears on the other users' pages without a reload."""
         cluster = self.cluster_of(3, settings=LONG_LEASES)
-        points = [self.enterContext(Point(cluster, f"edge-{i}", node=cluster.nodes[i % 3], lease_ms=60000)) for i in range(4)]
+        points = [
+            self.enterContext(Point(cluster, f"edge-{i}", node=cluster.nodes[i % 3], lease_ms=60000)) for i in range(4)
+        ]
         dev, oncall, operator = (self.visitor(cluster, name) for name in ("dev1", "oncall", "operator"))
         oncall.press("Waiting for me")
         self.ask(dev, "db/prod/orders")
@@ -148,13 +195,18 @@ class Access(Pages):
         dev.sees_no_more("The request still needs")
         dev.press("Request access")
         dev.sees("You have access until", "Connect")
-        grant, = cluster.grants("dev1", "List").grants
+        (grant,) = cluster.grants("dev1", "List").grants
         self.assertEqual((grant.rule, grant.duration_ms), ("read-databases", 3600_000))
 
     def test_form_offers_the_served_resources_and_rejects_unknown_ones(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         self.enterContext(Point(cluster, "db-1", scope=["db/prod/*"], lease_ms=60000))
-        cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "db-1", "entries": [{"resource": "db/prod/orders", "actions": ["read", "write"]}]})
+        cluster.call(
+            "proxy1",
+            "Enforcement",
+            "SetCatalog",
+            catalog={"point": "db-1", "entries": [{"resource": "db/prod/orders", "actions": ["read", "write"]}]},
+        )
         dev = self.visitor(cluster, "dev1")
         dev.go("request")
         dev.sees("You may request db/prod/orders")
@@ -188,7 +240,11 @@ class Access(Pages):
         operator.types("Reason", "found again")
         operator.press("Lift")
         operator.sees("None.")
-        self.assertTrue(cluster.grants("operator", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read").allowed)
+        self.assertTrue(
+            cluster.grants(
+                "operator", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read"
+            ).allowed
+        )
 
         operator.press("Offboard")
         operator.types("User", "user:dev1")
@@ -196,7 +252,7 @@ class Access(Pages):
         operator.types("Reason", "has left")
         operator.press("Offboard now")
         operator.sees("Access has ended everywhere in", "edge-1")
-        grant, = cluster.grants("operator", "List").grants
+        (grant,) = cluster.grants("operator", "List").grants
         self.assertEqual((grant.state, grant.reason), (messages("grant").REVOKED, "has left"))
         operator.press("Cluster")
         operator.sees("median revocation latency in the last hour, until each point confirmed or its lease expired")
@@ -210,7 +266,15 @@ class Access(Pages):
         policy.write_text(text % "db")
         cluster.said("operator", "policy", "apply", policy)
         for name in "dev1", "dev2":
-            cluster.grants(name, "Request", subject=principal(name), resource="db/prod/orders", actions=["read"], justification="x", duration_ms=3600000)
+            cluster.grants(
+                name,
+                "Request",
+                subject=principal(name),
+                resource="db/prod/orders",
+                actions=["read"],
+                justification="x",
+                duration_ms=3600000,
+            )
         operator = self.visitor(cluster, "operator")
         operator.go("revoke/held")
         operator.sees("No changes are on hold")
@@ -250,8 +314,18 @@ class Access(Pages):
 
     def test_a_role_by_a_grant_opens_its_pages_and_closes_them_again(self):
         cluster = self.cluster_of(1)
-        cluster.call("operator", "Policies", "Apply", policy={"name": "roles", "rules": [{"name": "audit", "requesters": ["*"], "resources": ["lapse/roles/auditor"]}]})
-        cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--owner", "user:dev2", "--duration", "10d")
+        cluster.call(
+            "operator",
+            "Policies",
+            "Apply",
+            policy={
+                "name": "roles",
+                "rules": [{"name": "audit", "requesters": ["*"], "resources": ["lapse/roles/auditor"]}],
+            },
+        )
+        cluster.said(
+            "operator", "cluster", "roles", "certify", "user:oncall", "--owner", "user:dev2", "--duration", "10d"
+        )
         dev = self.visitor(cluster, "dev1")
         dev.sees("You have no access")
         grant = cluster.request_active(resource="lapse/roles/auditor", actions=["use"])
@@ -259,13 +333,42 @@ class Access(Pages):
         dev.sees("Admin roles", "temporary grant", "dev2", "expires soon")
         self.nothing_serious(dev, "power")
         cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="done")
-        eventually("the role is gone", lambda: not dev.browser.execute_script("return document.querySelector('nav').textContent.includes('Evidence')"))
+        eventually(
+            "the role is gone",
+            lambda: not dev.browser.execute_script(
+                "return document.querySelector('nav').textContent.includes('Evidence')"
+            ),
+        )
 
     def test_usage_is_shown_and_a_campaign_lists_unused_access_first(self):
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
-        cluster.said("operator", "eligibility", "put", "spare", "--member", principal("dev1"), "--resource", "db/*", "--expires", "+30d", "--reason", "on call")
-        cluster.said("operator", "campaign", "start", "2026-q1", "--due", "+14d", "--resource", "db/*", "--reason", "each quarter")
+        cluster.said(
+            "operator",
+            "eligibility",
+            "put",
+            "spare",
+            "--member",
+            principal("dev1"),
+            "--resource",
+            "db/*",
+            "--expires",
+            "+30d",
+            "--reason",
+            "on call",
+        )
+        cluster.said(
+            "operator",
+            "campaign",
+            "start",
+            "2026-q1",
+            "--due",
+            "+14d",
+            "--resource",
+            "db/*",
+            "--reason",
+            "each quarter",
+        )
         cluster.grants("proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
         eventually("the use is recorded", lambda: cluster.grants("auditor", "Get", grant_id=grant.id).grant.times_used)
         operator = self.visitor(cluster, "operator")
@@ -274,7 +377,11 @@ class Access(Pages):
         operator.go("evidence?resource=db/prod/orders&from=-1d")
         operator.sees("1 time, last", "Campaign")
         operator.press("2026-q1")
-        eventually("the list is shown", lambda: "NEVER_REQUESTED" in operator.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
+        eventually(
+            "the list is shown",
+            lambda: "NEVER_REQUESTED"
+            in operator.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"),
+        )
 
     def test_probes_page_lists_faults_first(self):
         cluster = self.cluster_of(1)
@@ -283,16 +390,47 @@ class Access(Pages):
         oncall = self.visitor(cluster, "oncall")
         oncall.press("Probes")
         oncall.sees("No probe results")
-        tested(report={"target": "orders", "kind": "postgresql", "resource": "db/prod/orders", "rounds": 60, "revoked_ms_max": 9})
+        tested(
+            report={
+                "target": "orders",
+                "kind": "postgresql",
+                "resource": "db/prod/orders",
+                "rounds": 60,
+                "revoked_ms_max": 9,
+            }
+        )
         oncall.sees("All tests passed", "Tested 60 times, access ended within 9 ms")
-        tested(report={"target": "web", "kind": "http", "resource": "web/shop", "rounds": 60, "unknown": 2, "violations": 1, "finding": "a page was still shown"})
+        tested(
+            report={
+                "target": "web",
+                "kind": "http",
+                "resource": "web/shop",
+                "rounds": 60,
+                "unknown": 2,
+                "violations": 1,
+                "finding": "a page was still shown",
+            }
+        )
         oncall.sees("Access after revocation or expiry", "a page was still shown", "Inconclusive tests")
         self.assertLess(oncall.text().index("web/shop"), oncall.text().index("db/prod/orders"))
 
     def test_standing_access_is_escaped_and_unknown_is_not_shown_as_clean(self):
         cluster = self.cluster_of(1)
+
         def scanned(name, **more):
-            cluster.call("proxy1", "Standing", "Report", scan={"resource": f"db/prod/{name}", "program": "proxy", "database": name, "interval_ms": 3600_000, **more})
+            cluster.call(
+                "proxy1",
+                "Standing",
+                "Report",
+                scan={
+                    "resource": f"db/prod/{name}",
+                    "program": "proxy",
+                    "database": name,
+                    "interval_ms": 3600_000,
+                    **more,
+                },
+            )
+
         auditor = self.visitor(cluster, "auditor")
         auditor.press("Standing access")
         auditor.sees("No proxy or provisioner has reported")
@@ -301,8 +439,18 @@ class Access(Pages):
         self.assertNotIn("Nothing unexpected", auditor.text())
         app = {"kind": "login", "account": "app", "detail": "may log in", "expected": True}
         scanned("stock", changes=[app])
-        scanned("orders", changes=[app, {"kind": "membership", "account": "<img src=x>", "detail": "is a member of pg_read_all_data through analysts"},
-                                   {"kind": "leaver", "account": "dev3", "detail": "is the account of user:dev3, who is offboarded"}])
+        scanned(
+            "orders",
+            changes=[
+                app,
+                {
+                    "kind": "membership",
+                    "account": "<img src=x>",
+                    "detail": "is a member of pg_read_all_data through analysts",
+                },
+                {"kind": "leaver", "account": "dev3", "detail": "is the account of user:dev3, who is offboarded"},
+            ],
+        )
         auditor.sees("Nothing unexpected", "2 findings", "1 expected finding", "<img src=x>", "First seen")
         self.assertLess(auditor.text().index("dev3"), auditor.text().index("<img src=x>"))
         self.nothing_serious(auditor, "standing")
@@ -317,8 +465,19 @@ class Access(Pages):
         oncall.browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": GAP})
         oncall.go("waiting")
         oncall.browser.refresh()
-        eventually("a new stream starts at the current revision", lambda: oncall.browser.execute_script("return streams") == ["999-1", "now"])
-        cluster.grants("dev2", "Request", subject="user:dev2", resource="db/prod/orders", actions=["read"], justification="the site is down", duration_ms=60000)
+        eventually(
+            "a new stream starts at the current revision",
+            lambda: oncall.browser.execute_script("return streams") == ["999-1", "now"],
+        )
+        cluster.grants(
+            "dev2",
+            "Request",
+            subject="user:dev2",
+            resource="db/prod/orders",
+            actions=["read"],
+            justification="the site is down",
+            duration_ms=60000,
+        )
         oncall.sees("1 decision to make", "the site is down")
         eventually("only one watch remains", lambda: cluster.status(cluster.nodes[0]).watchers == 1)
 
@@ -328,7 +487,10 @@ class Access(Pages):
         operator.go("cluster")
         eventually("all nodes have reported their status", lambda: operator.text().count("B free") == 3)
         operator.sees("All is well")
-        few = {**cluster.environment("operator"), "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in cluster.nodes[:2])}
+        few = {
+            **cluster.environment("operator"),
+            "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in cluster.nodes[:2]),
+        }
         operator = self.visitor(cluster, "operator", few)
         operator.go("cluster")
         operator.sees("The disk usage of node 3 is unknown")
@@ -343,8 +505,16 @@ class Access(Pages):
         dev = self.visitor(cluster, "dev1")
         dev.press("Connect", beside="db/prod/orders")
         dev.sees("lapse connect db/prod/orders --action read", "DBeaver")
-        command = dev.browser.execute_script("return document.querySelectorAll('.command code')[1].innerText").replace("5432", "0")
-        with subprocess.Popen(command.split(), env=cluster.environment("dev1"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as connect:
+        command = dev.browser.execute_script("return document.querySelectorAll('.command code')[1].innerText").replace(
+            "5432", "0"
+        )
+        with subprocess.Popen(
+            command.split(),
+            env=cluster.environment("dev1"),
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        ) as connect:
             self.assertIn("access to db/prod/orders", connect.stdout.readline(), "the command on the page must work")
             connect.terminate()
         dev.press("Close")
@@ -354,7 +524,9 @@ class Access(Pages):
     def test_lock_on_an_enforcement_point_shows_a_preview_of_its_effect(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         point = self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
-        point.send(session_started={"session": b"s" * 16, "grant_id": cluster.request_active().id, "description": "sshd pts/3"})
+        point.send(
+            session_started={"session": b"s" * 16, "grant_id": cluster.request_active().id, "description": "sshd pts/3"}
+        )
         operator = self.visitor(cluster, "operator")
         operator.go("revoke/lock")
         operator.press("An enforcement point")
@@ -364,7 +536,15 @@ class Access(Pages):
     def test_an_approver_reads_what_the_policy_says(self):
         cluster = self.cluster_of(1)
         cluster.said("operator", "policy", "apply", write_policy(cluster, CHANGES))
-        cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["write"], justification="x", duration_ms=60000)
+        cluster.grants(
+            "dev1",
+            "Request",
+            subject=principal("dev1"),
+            resource="db/prod/orders",
+            actions=["write"],
+            justification="x",
+            duration_ms=60000,
+        )
         oncall = self.visitor(cluster, "oncall")
         oncall.press("Waiting for me")
         oncall.sees("dev1 requests db/prod/orders", "Look at the ticket first")
@@ -385,7 +565,7 @@ class Access(Pages):
         for approver in approvers:
             approver.sees("No decisions are pending")
         dev.sees_no_more("Waiting for approval")
-        grant, = cluster.grants("dev1", "List").grants
+        (grant,) = cluster.grants("dev1", "List").grants
         self.assertEqual(len(grant.approvals), 1)
 
     def click_if_there(self, button):
@@ -443,15 +623,35 @@ class Access(Pages):
     def test_hostile_strings_are_displayed_and_never_executed(self):
         cluster = self.cluster_of(1)
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "justification"):
-            cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"], justification="\x1b[31mred\x1b[0m", duration_ms=60000)
+            cluster.grants(
+                "dev1",
+                "Request",
+                subject=principal("dev1"),
+                resource="db/prod/orders",
+                actions=["read"],
+                justification="\x1b[31mred\x1b[0m",
+                duration_ms=60000,
+            )
         hostile = "<script>document.title='hacked'</script><img src=x onerror=\"document.title='hacked'\"> \u202egnp.exe \u200bend\nand a line"
-        cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"], justification=hostile, duration_ms=60000)
+        cluster.grants(
+            "dev1",
+            "Request",
+            subject=principal("dev1"),
+            resource="db/prod/orders",
+            actions=["read"],
+            justification=hostile,
+            duration_ms=60000,
+        )
         for name, route in (("dev1", ""), ("oncall", "waiting")):
             visitor = self.visitor(cluster, name)
             visitor.go(route)
-            visitor.sees("<script>document.title='hacked'</script><img src=x", "<U+202E>gnp.exe <U+200B>end", "and a line")
+            visitor.sees(
+                "<script>document.title='hacked'</script><img src=x", "<U+202E>gnp.exe <U+200B>end", "and a line"
+            )
             self.assertNotIn("hacked", visitor.browser.title)
-            self.assertEqual(visitor.browser.execute_script("return document.querySelectorAll('main img, main script').length"), 0)
+            self.assertEqual(
+                visitor.browser.execute_script("return document.querySelectorAll('main img, main script').length"), 0
+            )
 
     def test_expired_login_loses_no_input(self):
         issuer, cluster = self.enterContext(Issuer()), self.enterContext(LoginCluster())
@@ -540,9 +740,19 @@ class BehindNginx(company.SharedConsole, Accessible):
         with Visitor("dev5") as dev:
             dev.browser.get(self.url)
             self.log_in(dev, "dev5")
-            dev.sees("My access", "dev5")  # Log in before assigning roles, because a login cannot claim a name that has roles.
+            dev.sees(
+                "My access", "dev5"
+            )  # Log in before assigning roles, because a login cannot claim a name that has roles.
             self.cluster.said("operator", "cluster", "roles", "set", "user:dev5", "requester", "operator", "--yes")
-            grant = self.cluster.grants("operator", "Request", subject="user:dev5", resource="db/prod/orders", actions=["read"], justification="x", duration_ms=60000).grant
+            grant = self.cluster.grants(
+                "operator",
+                "Request",
+                subject="user:dev5",
+                resource="db/prod/orders",
+                actions=["read"],
+                justification="x",
+                duration_ms=60000,
+            ).grant
             before = self.changes()
             with AttackerPage(self.url, grant.id, self.cluster.pki.files("web")) as attacker:
                 self.assertEqual(attacker.open_in(dev.browser), [], "the attacker's page could read a response")
@@ -553,8 +763,13 @@ class BehindNginx(company.SharedConsole, Accessible):
     def changes(self):
         """Returns the number of changes, excluding logins and certificate renewals."""
         logins = messages("grant").EVENT_LOGGED_IN, messages("grant").EVENT_LOGIN_RENEWED
-        types = sorted(set(messages("grant").EventType.values()) - {0, *logins})  # One filter cannot hold all types, so use two queries.
-        return sum(len(self.cluster.call("operator", "Audit", "Query", filter={"types": half}, page_size=1000).records) for half in (types[::2], types[1::2]))
+        types = sorted(
+            set(messages("grant").EventType.values()) - {0, *logins}
+        )  # One filter cannot hold all types, so use two queries.
+        return sum(
+            len(self.cluster.call("operator", "Audit", "Query", filter={"types": half}, page_size=1000).records)
+            for half in (types[::2], types[1::2])
+        )
 
     def test_typed_input_is_hidden_from_the_next_user_of_the_tab(self):
         with Visitor("dev3") as dev:
@@ -573,20 +788,44 @@ class CrossOrigin(Pages):
         before = cluster.status(cluster.nodes[0]).revision
         with AttackerPage(f"http://{operator.console.host}", grant.id) as attacker:
             self.assertEqual(attacker.open_in(operator.browser), [], "the attacker's page could read a response")
-        self.assertEqual(cluster.status(cluster.nodes[0]).revision, before, "the attacker's page changed the cluster's state")
+        self.assertEqual(
+            cluster.status(cluster.nodes[0]).revision, before, "the attacker's page changed the cluster's state"
+        )
 
 
 class Appearance(Pages):
     def routes(self, grant, barrier):
-        return {"dev1": ["", "request", f"request/{grant.id}"], "oncall": ["waiting"],
-                "operator": ["revoke", f"revoke/{grant.id}", "revoke/lock", "revoke/offboard", f"revoke/progress/{barrier}", "exposures", "cluster", "probes",
-                             "evidence?resource=db/prod/*&from=1d", f"evidence/{grant.id}", "evidence/report?from=-1d"]}
+        return {
+            "dev1": ["", "request", f"request/{grant.id}"],
+            "oncall": ["waiting"],
+            "operator": [
+                "revoke",
+                f"revoke/{grant.id}",
+                "revoke/lock",
+                "revoke/offboard",
+                f"revoke/progress/{barrier}",
+                "exposures",
+                "cluster",
+                "probes",
+                "evidence?resource=db/prod/*&from=1d",
+                f"evidence/{grant.id}",
+                "evidence/report?from=-1d",
+            ],
+        }
 
     def test_accessible_to_everybody(self):
         """axe-core finds no serious violation on any page, in light and dark mode and in a wide and a narrow window."""
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
-        cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/mail", actions=["read"], justification="resend them", duration_ms=60000)
+        cluster.grants(
+            "dev1",
+            "Request",
+            subject=principal("dev1"),
+            resource="db/prod/mail",
+            actions=["read"],
+            justification="resend them",
+            duration_ms=60000,
+        )
         with Point(cluster, "edge-1"):
             barrier = cluster.grants("oncall", "Revoke", grant_id=cluster.request_active().id, reason="over").barrier.id
             for name, routes in self.routes(grant, barrier).items():
@@ -619,10 +858,16 @@ class Appearance(Pages):
         issuer.people["dev1"], issuer.person = {"preferred_username": "dev1"}, "dev1"
         command = [LAPSE, "login", f"127.0.0.1:{cluster.login_ports[0]}", "--trust", cluster.pki.dir / "ca.pem"]
         environment = {**Person(cluster, "dev1").environment(), "BROWSER": "true"}
-        with Visitor("dev1") as dev, alone(), subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as login:
+        with Visitor("dev1") as dev, alone(), subprocess.Popen(
+            command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True
+        ) as login:
             dev.browser.get(next(line.strip() for line in login.stderr if line.strip().startswith(issuer.url)))
             dev.sees("Go back to the terminal")
-            self.assertEqual(dev.browser.execute_script("return getComputedStyle(document.querySelector('h1')).fontSize"), "22px", "the browser must apply the page's style")
+            self.assertEqual(
+                dev.browser.execute_script("return getComputedStyle(document.querySelector('h1')).fontSize"),
+                "22px",
+                "the browser must apply the page's style",
+            )
             self.nothing_serious(dev, "logged in")
             self.assertEqual(login.wait(), 0)
 
@@ -632,7 +877,11 @@ class Appearance(Pages):
         dev.tabs_to("Request access")
         dev.keys(Keys.ENTER)
         dev.sees("Required approvals")
-        for label, text in (("Resource", "db/prod/orders"), ("Action", "connect, read"), ("Reason", "order 4711 hangs")):
+        for label, text in (
+            ("Resource", "db/prod/orders"),
+            ("Action", "connect, read"),
+            ("Reason", "order 4711 hangs"),
+        ):
             dev.tabs_to(label)
             dev.keys(text)
         dev.tabs_to("Request access")
@@ -651,16 +900,34 @@ class Appearance(Pages):
         times, nothing = [], []
         for _ in range(10):
             dev.browser.get(f"http://{dev.console.host}/licences.txt")
-            nothing += eventually("the page is painted", lambda: dev.browser.execute_script("return performance.getEntriesByType('paint').slice(0, 1).map(it => it.startTime)"))
+            nothing += eventually(
+                "the page is painted",
+                lambda: dev.browser.execute_script(
+                    "return performance.getEntriesByType('paint').slice(0, 1).map(it => it.startTime)"
+                ),
+            )
             dev.browser.get(f"http://{dev.console.host}/")
             times.append(dev.browser.execute_async_script(SHOWN))
         paint, shown = (min(each) for each in zip(*times))
-        print(f"the first page: painted after {paint:.0f} ms (a file of plain text: {min(nothing):.0f} ms), with the user's grants after {shown:.0f} ms")
+        print(
+            f"the first page: painted after {paint:.0f} ms (a file of plain text: {min(nothing):.0f} ms), with the user's grants after {shown:.0f} ms"
+        )
 
     def request_many(self, cluster, n, subjects=1):
         stub, request = cluster.stub("dev1", "Grants"), messages("grants").RequestRequest
-        requested = [stub.Request.future(request(request_id=str(i), subject=f"user:dev{i % subjects + 1}", resource=f"db/table-{i:04}", actions=["read"],
-                                             justification="load", duration_ms=3600_000)) for i in range(n)]
+        requested = [
+            stub.Request.future(
+                request(
+                    request_id=str(i),
+                    subject=f"user:dev{i % subjects + 1}",
+                    resource=f"db/table-{i:04}",
+                    actions=["read"],
+                    justification="load",
+                    duration_ms=3600_000,
+                )
+            )
+            for i in range(n)
+        ]
         for each in requested:
             each.result()
 
@@ -670,7 +937,15 @@ class Appearance(Pages):
         oncall = self.visitor(cluster, "oncall")
         oncall.press("Waiting for me")
         oncall.sees("1,000 decisions to make", "The requester has 1,000 requests waiting")
-        cluster.grants("dev2", "Request", subject="user:dev2", resource="db/prod/orders", actions=["read"], justification="the site is down", duration_ms=60000)
+        cluster.grants(
+            "dev2",
+            "Request",
+            subject="user:dev2",
+            resource="db/prod/orders",
+            actions=["read"],
+            justification="the site is down",
+            duration_ms=60000,
+        )
         oncall.sees("1,001 decisions to make")
         oncall.press("Sort again (1 new)")
         oncall.sees("the site is down")
@@ -688,7 +963,9 @@ class Appearance(Pages):
         operator = self.visitor(cluster, "operator")
         operator.go("revoke")
         operator.sees("10,000 grants")
-        rows = lambda: operator.browser.execute_script("return [...document.querySelectorAll('.long-list li')].map(row => row.ariaPosInSet)")  # noqa: E731
+        rows = lambda: operator.browser.execute_script(
+            "return [...document.querySelectorAll('.long-list li')].map(row => row.ariaPosInSet)"
+        )  # noqa: E731
         self.assertLess(len(rows()), 80)
         operator.browser.execute_script("scrollTo(0, document.body.scrollHeight)")
         eventually("the last grant is shown", lambda: "10000" in rows())

@@ -14,8 +14,17 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 from console import Console  # noqa: E402
 from harness import WAIT_TIMEOUT_S, eventually  # noqa: E402
 
-FLAGS = ("--headless=new", "--disable-dev-shm-usage", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-         "--disable-component-update", "--disable-sync", "--ignore-certificate-errors")
+FLAGS = (
+    "--headless=new",
+    "--disable-dev-shm-usage",
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--ignore-certificate-errors",
+)
 WIDE, NARROW = (1440, 900), (390, 844)
 
 
@@ -57,7 +66,10 @@ class Visitor:
 
     def look(self, size, dark):
         width, height = size
-        self.browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": size == NARROW})
+        self.browser.execute_cdp_cmd(
+            "Emulation.setDeviceMetricsOverride",
+            {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": size == NARROW},
+        )
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
         self.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
 
@@ -81,20 +93,26 @@ class Visitor:
     def typed(self):
         """Returns the values of the form's fields."""
         self.finds("Reason", "textarea")
-        return self.browser.execute_script("return [...document.querySelectorAll('main input:not([type]), main textarea')].map(field => field.value).join('')")
+        return self.browser.execute_script(
+            "return [...document.querySelectorAll('main input:not([type]), main textarea')].map(field => field.value).join('')"
+        )
 
     # --- actions
 
     def finds(self, words, selector="button, a, label", beside=""):
-        return eventually(f"{self.name} finds {words}", lambda: self.browser.execute_script(FIND, selector, words, beside))
+        return eventually(
+            f"{self.name} finds {words}", lambda: self.browser.execute_script(FIND, selector, words, beside)
+        )
 
     def _use(self, words, selector, beside, action):
         """Finds the element and acts on it. Retries, because the page may be rendered again between the two steps."""
+
         def attempt():
             with contextlib.suppress(WebDriverException):
                 action(self.finds(words, selector, beside))
                 return True
             return False
+
         eventually(f"{self.name} can use {words}", attempt)
 
     def press(self, words, beside=""):
@@ -105,13 +123,18 @@ class Visitor:
         def write(element):
             element.clear()
             element.send_keys(text)
+
         self._use(label, "input, textarea", beside, write)
 
     # --- performance
 
     def worked_ms(self):
         """Returns the time that the page's thread has spent running tasks, which is not affected by other processes."""
-        return 1000 * next(each["value"] for each in self.browser.execute_cdp_cmd("Performance.getMetrics", {})["metrics"] if each["name"] == "TaskDuration")
+        return 1000 * next(
+            each["value"]
+            for each in self.browser.execute_cdp_cmd("Performance.getMetrics", {})["metrics"]
+            if each["name"] == "TaskDuration"
+        )
 
     # --- keyboard
 

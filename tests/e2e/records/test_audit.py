@@ -13,9 +13,25 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from harness import LAPSED, WAIT_TIMEOUT_S, Cluster, Node, eventually, free_ports, generated, grpc, load_tests, messages, principal, refused, run  # noqa: F401
+from harness import (
+    LAPSED,
+    WAIT_TIMEOUT_S,
+    Cluster,
+    Node,
+    eventually,
+    free_ports,
+    generated,
+    grpc,
+    load_tests,
+    messages,
+    principal,
+    refused,
+    run,
+)  # noqa: F401
 
-LOG_KEEPS = 8192  # The number of log entries that a node keeps behind its latest snapshot, so that lagging nodes can catch up.
+LOG_KEEPS = (
+    8192  # The number of log entries that a node keeps behind its latest snapshot, so that lagging nodes can catch up.
+)
 QUERY = "SELECT revision, epoch, time_ms, type, actor, grant_id, subject, resource, event, hash FROM records ORDER BY revision"
 
 
@@ -30,9 +46,11 @@ def rows(node):
 
 def wait_for_complete_audit(node, at_least=1):
     """Waits until the node's audit database has caught up with its store, and returns that revision."""
+
     def attempt():
         revision, store = node.metric("lapse_audit_revision"), node.metric("lapse_revision")
         return revision == store and revision >= at_least and int(revision)
+
     return eventually(f"the audit of node {node.id} is complete", attempt)
 
 
@@ -97,7 +115,19 @@ class Audit(unittest.TestCase):
         statement, signature = node.dir.parent / "statement", node.dir.parent / "signature"
         statement.write_bytes(signed)
         signature.write_bytes(head.signature)
-        verify = ["openssl", "pkeyutl", "-verify", "-pubin", "-inkey", node.dir / "audit.pub", "-rawin", "-in", statement, "-sigfile", signature]
+        verify = [
+            "openssl",
+            "pkeyutl",
+            "-verify",
+            "-pubin",
+            "-inkey",
+            node.dir / "audit.pub",
+            "-rawin",
+            "-in",
+            statement,
+            "-sigfile",
+            signature,
+        ]
         run(*verify)
         statement.write_bytes(signed[:-1] + bytes([signed[-1] ^ 1]))
         self.assertNotEqual(run(*verify, check=False).returncode, 0)
@@ -111,14 +141,24 @@ class Audit(unittest.TestCase):
         def finish(request, call):
             try:
                 call.result()
-            except grpc.RpcError as error:  # The leader may change on a busy machine. The client then retries with the same request ID.
+            except (
+                grpc.RpcError
+            ) as error:  # The leader may change on a busy machine. The client then retries with the same request ID.
                 self.assertIn(error.code(), (grpc.StatusCode.UNKNOWN, grpc.StatusCode.UNAVAILABLE), error.details())
                 cluster.call(user, "Grants", "Request", node, **request)
 
         for i in range(first, first + n):
-            request = dict(request_id=f"fill-{i}", subject=principal(user), resource=f"fill/{i}", actions=["read"], justification="j" * 900,
-                           duration_ms=60_000)
-            calls.append((request, stub.Request.future(messages("grants").RequestRequest(**request), timeout=WAIT_TIMEOUT_S)))
+            request = dict(
+                request_id=f"fill-{i}",
+                subject=principal(user),
+                resource=f"fill/{i}",
+                actions=["read"],
+                justification="j" * 900,
+                duration_ms=60_000,
+            )
+            calls.append(
+                (request, stub.Request.future(messages("grants").RequestRequest(**request), timeout=WAIT_TIMEOUT_S))
+            )
             if len(calls) == in_flight:
                 finish(*calls.pop(0))
         for call in calls:
@@ -141,11 +181,17 @@ class Audit(unittest.TestCase):
             fresh.flags = lambda: [*plain(), f"--node-join={members}"]
             cluster.nodes.append(fresh)
             fresh.start()
-            cluster.call("operator", "Cluster", "AddNode", cluster.leader(), node_id=4, address=f"127.0.0.1:{fresh.peer_port}")
+            cluster.call(
+                "operator", "Cluster", "AddNode", cluster.leader(), node_id=4, address=f"127.0.0.1:{fresh.peer_port}"
+            )
             eventually("node 4 is ready", fresh.is_ready)
             self.assert_equal_databases(cluster)
             for node in behind, fresh:
-                self.assertGreater(node.metric("lapse_audit_gaps_total"), 0, "the node must have caught up by a snapshot, not by the log")
+                self.assertGreater(
+                    node.metric("lapse_audit_gaps_total"),
+                    0,
+                    "the node must have caught up by a snapshot, not by the log",
+                )
             # The node now stores the records itself, and can serve them to other nodes, even as their only source.
             self.lose(behind)
             self.assert_equal_databases(cluster)
@@ -182,7 +228,9 @@ class Audit(unittest.TestCase):
             eventually("the node has taken a snapshot", lambda: node.metric("lapse_snapshots_taken_total") > 0)
             self.lose(node)
             self.assert_equal_databases(cluster)
-            self.assertGreater(node.metric("lapse_audit_gaps_total"), 0, "records older than the snapshot are not in the node's log")
+            self.assertGreater(
+                node.metric("lapse_audit_gaps_total"), 0, "records older than the snapshot are not in the node's log"
+            )
 
     def test_query_supports_every_filter_field(self):
         with Cluster() as cluster:
@@ -195,6 +243,7 @@ class Audit(unittest.TestCase):
 
             def found(**filter):
                 return [record.revision for record in query(filter=filter).records]
+
             own = found(grant_id=grant.id)
             self.assertEqual(own[0], grant.requested_revision)
             self.assertEqual(own[-1], ended.grant.ended_revision)
@@ -208,9 +257,15 @@ class Audit(unittest.TestCase):
             self.assertEqual(found(to_ms=ended.time_ms, types=[6]), [])
             between = {"resource": "db/prod/orders", "from_ms": grant.activated_ms + 1, "to_ms": ended.time_ms}
             self.assertEqual(found(**between), [], "no event occurred in that period")
-            self.assertEqual([record.revision for record in query(filter=between, in_force=True).records], [grant.activated_revision])
+            self.assertEqual(
+                [record.revision for record in query(filter=between, in_force=True).records], [grant.activated_revision]
+            )
             self.pages(query, ended.revision)
-            self.assertEqual(list(cluster.call("dev2", "Audit", "Query", cluster.nodes[0]).records), [], "the records of other users must be hidden")
+            self.assertEqual(
+                list(cluster.call("dev2", "Audit", "Query", cluster.nodes[0]).records),
+                [],
+                "the records of other users must be hidden",
+            )
             with refused(self, grpc.StatusCode.PERMISSION_DENIED, "no role"):
                 cluster.call("outsider", "Audit", "Query", cluster.nodes[0], timeout=10)
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "types"):
@@ -232,7 +287,9 @@ class Audit(unittest.TestCase):
     def test_tail_follows_the_log_and_sends_heads(self):
         with Cluster() as cluster:
             node = cluster.nodes[1]
-            stream = cluster.stub("auditor", "Audit", node).Tail(messages("audit").TailRequest(from_revision=1), timeout=120)
+            stream = cluster.stub("auditor", "Audit", node).Tail(
+                messages("audit").TailRequest(from_revision=1), timeout=120
+            )
             first = next(stream)
             self.assertEqual(first.record.revision, 1)
             grant = cluster.request_active(cluster.nodes[0])
@@ -251,11 +308,21 @@ class Audit(unittest.TestCase):
         with Cluster() as cluster:
             parent = cluster.request_active(resource="db/prod/*")
             other = cluster.request_active(resource="db/test/orders")
-            child = cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"],
-                                   justification="below", duration_ms=60_000, parent=parent.id)
+            child = cluster.grants(
+                "dev1",
+                "Request",
+                subject=principal("dev1"),
+                resource="db/prod/orders",
+                actions=["read"],
+                justification="below",
+                duration_ms=60_000,
+                parent=parent.id,
+            )
             swept = cluster.request_active(resource="db/stage/orders")
             revoked = cluster.grants("oncall", "Revoke", grant_id=parent.id, reason="over")
-            sweep = cluster.call("operator", "Grants", "BulkRevoke", filter={"resource": "db/stage/*"}, reason="stage is closed")
+            sweep = cluster.call(
+                "operator", "Grants", "BulkRevoke", filter={"resource": "db/stage/*"}, reason="stage is closed"
+            )
 
             def evidence(grant_id):
                 stub = cluster.stub("auditor", "Audit", cluster.nodes[2])
@@ -269,6 +336,7 @@ class Audit(unittest.TestCase):
                 self.assertEqual(sorted(e.revision for e in events), [e.revision for e in events])
                 self.assertGreaterEqual(reported[-1].head.revision, events[-1].revision)
                 return events
+
             timeline = evidence(parent.id)
             self.assertEqual({e.grant.id for e in timeline}, {parent.id})
             self.assertEqual(timeline[-1].revision, revoked.grant.ended_revision)
@@ -283,14 +351,21 @@ class Audit(unittest.TestCase):
             with refused(self, grpc.StatusCode.NOT_FOUND, "no record"):
                 evidence("01JD8Z5M3N0V6Q2R4T8W9X1Y7Z")
             with refused(self, grpc.StatusCode.NOT_FOUND, "do not have permission"):
-                list(cluster.stub("dev2", "Audit").Evidence(messages("audit").EvidenceRequest(grant_id=parent.id), timeout=60))
+                list(
+                    cluster.stub("dev2", "Audit").Evidence(
+                        messages("audit").EvidenceRequest(grant_id=parent.id), timeout=60
+                    )
+                )
 
 
 class FullDisk(unittest.TestCase):
     """The node's data directory is on a small, separate file system."""
 
     def setUp(self):
-        self.cluster = Cluster(nodes=1, settings={"raft-disk-reserve-bytes": "0", "audit-reserve-bytes": "4MiB", "raft-segment-bytes": "4MiB"})
+        self.cluster = Cluster(
+            nodes=1,
+            settings={"raft-disk-reserve-bytes": "0", "audit-reserve-bytes": "4MiB", "raft-segment-bytes": "4MiB"},
+        )
         self.addCleanup(self.cluster.__exit__, None, None, None)
         self.disk = self.cluster.dir / "disk"
         self.disk.mkdir()
@@ -317,13 +392,30 @@ class FullDisk(unittest.TestCase):
         self.fill(filler, leave=3 << 20)
         eventually("the node detects the full disk", lambda: node.metric("lapse_audit_full") == 1)
         with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, "disk"):
-            cluster.call("dev1", "Grants", "Request", timeout=10, subject=principal("dev1"), resource="db/prod/orders", actions=["read"],
-                         justification="one more", duration_ms=60_000)
+            cluster.call(
+                "dev1",
+                "Grants",
+                "Request",
+                timeout=10,
+                subject=principal("dev1"),
+                resource="db/prod/orders",
+                actions=["read"],
+                justification="one more",
+                duration_ms=60_000,
+            )
         with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, "disk"):
-            cluster.call("operator", "Cluster", "SetRoles", timeout=10, binding={"member": principal("outsider"), "roles": ["requester"]})
+            cluster.call(
+                "operator",
+                "Cluster",
+                "SetRoles",
+                timeout=10,
+                binding={"member": principal("outsider"), "roles": ["requester"]},
+            )
         # Reducing access is always possible.
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": []})
-        revoked = cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="the disk is full, access ends all the same")
+        revoked = cluster.grants(
+            "oncall", "Revoke", grant_id=grant.id, reason="the disk is full, access ends all the same"
+        )
         self.assertEqual(wait_for_complete_audit(node, revoked.revision), revoked.revision)
         filler.unlink()
         eventually("the disk has free space again", lambda: node.metric("lapse_audit_full") == 0)

@@ -47,9 +47,15 @@ class Evidence(unittest.TestCase):
         grant = self.revoked_at_two_points()
         timeline = self.document(grant)
         self.assertTrue(timeline["complete"], timeline["checks"])
-        self.assertEqual([entry["type"] for entry in timeline["timeline"]][:4], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "REVOKED")])
+        self.assertEqual(
+            [entry["type"] for entry in timeline["timeline"]][:4],
+            [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "REVOKED")],
+        )
         # The barrier may also include instances from the previous test whose leases have not expired yet.
-        self.assertLessEqual({("edge-1", "RECEIPT_ENFORCED"), ("edge-2", "RECEIPT_ENFORCED")}, {(r["point"], r["level"]) for r in timeline["enforcement"]["receipts"]})
+        self.assertLessEqual(
+            {("edge-1", "RECEIPT_ENFORCED"), ("edge-2", "RECEIPT_ENFORCED")},
+            {(r["point"], r["level"]) for r in timeline["enforcement"]["receipts"]},
+        )
         self.assertEqual((timeline["end"]["reason"], timeline["approvals"][0]["comment"]), ("laptop lost", "go ahead"))
         self.assertEqual(self.standing(timeline)["Chain"], "PRESENT")
         text = self.lapse("evidence", grant.id)
@@ -57,8 +63,15 @@ class Evidence(unittest.TestCase):
             self.assertIn(word, text)
 
     def test_html_page_loads_no_resources_and_escapes_user_input(self):
-        requested = self.cluster.grants("dev1", "Request", subject="user:dev1@example.com", resource="db/x", actions=["read"],
-                                    justification="<script>alert(1)</script>", duration_ms=60000).grant
+        requested = self.cluster.grants(
+            "dev1",
+            "Request",
+            subject="user:dev1@example.com",
+            resource="db/x",
+            actions=["read"],
+            justification="<script>alert(1)</script>",
+            duration_ms=60000,
+        ).grant
         page = self.lapse("evidence", requested.id, "--format", "html", code=5)
         self.assertNotRegex(page, re.compile(r"<script|<img|<link|https?:|@import|url\(", re.I))
         self.assertIn("&lt;script&gt;alert(1)", page)
@@ -76,11 +89,18 @@ class Evidence(unittest.TestCase):
         with tempfile.TemporaryDirectory() as temporary:
             export, keys = pathlib.Path(temporary) / "audit.jsonl", pathlib.Path(temporary) / "keys.json"
             export.write_text(self.lapse("audit", "export"))
-            keys.write_text(eventually("the keys of all nodes are listed", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text))
+            keys.write_text(
+                eventually(
+                    "the keys of all nodes are listed",
+                    lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text,
+                )
+            )
             offline = self.document(grant, "--export", export, "--keys", keys)
             self.assertEqual(offline["timeline"], live["timeline"])
             self.assertTrue(offline["complete"], offline["checks"])
-            self.assertFalse(self.document(grant, "--export", export, code=5)["complete"], "nothing can be proven without keys")
+            self.assertFalse(
+                self.document(grant, "--export", export, code=5)["complete"], "nothing can be proven without keys"
+            )
             text = export.read_text()
             export.write_text(text.replace("laptop lost", "laptop sold"))
             self.lapse("evidence", grant.id, "--export", export, "--keys", keys, code=2)
@@ -91,17 +111,31 @@ class Evidence(unittest.TestCase):
         self.lapse("unlock", "resource:db/long", user="operator")
         roles = self.cluster.stub("operator", "Cluster").SetRoles
         for batch in range(0, 2400, 48):
-            for response in [roles.future(message("Cluster", "SetRoles")(request_id=f"between-{i}", binding={"member": f"user:between{i}", "roles": ["requester"]}))
-                           for i in range(batch, batch + 48)]:
+            for response in [
+                roles.future(
+                    message("Cluster", "SetRoles")(
+                        request_id=f"between-{i}", binding={"member": f"user:between{i}", "roles": ["requester"]}
+                    )
+                )
+                for i in range(batch, batch + 48)
+            ]:
                 response.result()
         self.lapse("revoke", grant.id, "--reason", "over", user="operator")
         timeline = self.document(grant)
         self.assertTrue(timeline["complete"], timeline["checks"])
         self.assertIn("signed each of these 6 records", timeline["proof"]["text"])
-        self.assertEqual([entry["type"] for entry in timeline["timeline"]], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "LOCKED", "UNLOCKED", "REVOKED")])
+        self.assertEqual(
+            [entry["type"] for entry in timeline["timeline"]],
+            [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "LOCKED", "UNLOCKED", "REVOKED")],
+        )
         with tempfile.TemporaryDirectory() as temporary:
             keys = pathlib.Path(temporary) / "keys.json"
-            keys.write_text(eventually("the keys of all nodes are listed", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text))
+            keys.write_text(
+                eventually(
+                    "the keys of all nodes are listed",
+                    lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text,
+                )
+            )
             whole = self.document(grant, "--keys", keys)
         self.assertEqual(whole["timeline"], timeline["timeline"])
         self.assertIn("form one chain", whole["proof"]["text"])
@@ -113,15 +147,28 @@ class Evidence(unittest.TestCase):
 
     def test_with_the_requester_role_only_own_timelines_are_readable(self):
         mine = self.cluster.request_active(resource="db/own/mine")
-        other = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource="db/own/other", actions=["read"],
-                                    justification="dev2 alone knows", duration_ms=60000).grant
+        other = self.cluster.grants(
+            "dev2",
+            "Request",
+            subject=principal("dev2"),
+            resource="db/own/other",
+            actions=["read"],
+            justification="dev2 alone knows",
+            duration_ms=60000,
+        ).grant
         self.lapse("revoke", mine.id, "--reason", "left", user="operator")
         timeline = self.document(mine, user="dev1")
-        self.assertEqual([entry["type"] for entry in timeline["timeline"]][:4], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "REVOKED")])
+        self.assertEqual(
+            [entry["type"] for entry in timeline["timeline"]][:4],
+            [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "REVOKED")],
+        )
         self.assertTrue(timeline["complete"] and timeline["proof"]["verified"], timeline["checks"])
         with tempfile.TemporaryDirectory() as temporary:
             keys = pathlib.Path(temporary) / "keys.json"
-            text = eventually("the keys of all nodes are listed", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text)
+            text = eventually(
+                "the keys of all nodes are listed",
+                lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text,
+            )
             keys.write_text(text)
             self.document(mine, "--keys", keys, user="dev1")
             keys.write_text(re.sub(r'"node_id":"([123])"', lambda found: f'"node_id":"{int(found[1]) % 3 + 1}"', text))
@@ -141,11 +188,13 @@ class Evidence(unittest.TestCase):
             child = self.cluster.request_active(resource="db/family/x", parent=parent.id, subject=principal("dev2"))
             eventually("the point has the child grant", lambda: child.id in point.grants)
             self.lapse("drop", parent.id, user="dev1")
-            eventually("the child's evidence is complete", lambda: json.loads(self.lapse("evidence", child.id, "--format", "json", code=None))["complete"])
+            eventually(
+                "the child's evidence is complete",
+                lambda: json.loads(self.lapse("evidence", child.id, "--format", "json", code=None))["complete"],
+            )
         self.assertIn("edge-9", [receipt["point"] for receipt in self.document(child)["enforcement"]["receipts"]])
         own = self.document(child, user="dev2")
         self.assertTrue(own["complete"], f"the parent is dev1's: {own['checks']}")
-
 
     def test_evidence_of_a_bulk_revocation_lists_the_points_of_the_grant(self):
         for terms in (("--subject", principal("dev1")), ("--resource", "many/*")):
@@ -165,12 +214,19 @@ class Outage(unittest.TestCase):
             time.sleep(6)
             cluster.nodes[0].start()
             cluster.wait_ready()
-            got = eventually("the grant's end is recorded", lambda: (g := json.loads(cluster.said("dev1", "get", grant.id, "--output", "json"))["grant"])["state"] == "EXPIRED" and g)
+            got = eventually(
+                "the grant's end is recorded",
+                lambda: (g := json.loads(cluster.said("dev1", "get", grant.id, "--output", "json"))["grant"])["state"]
+                == "EXPIRED"
+                and g,
+            )
             self.assertEqual(got["ended_ms"], got["deadline_ms"])
             self.assertGreater(got["end_recorded_ms"], got["ended_ms"] + 1000)
             self.assertIn("end recorded", cluster.said("dev1", "get", grant.id))
             timeline = json.loads(cluster.lapse("auditor", "evidence", grant.id, "--format", "json").stdout)
-            self.assertEqual((timeline["end"]["time_ms"], timeline["end"]["recorded_ms"]), (got["ended_ms"], got["end_recorded_ms"]))
+            self.assertEqual(
+                (timeline["end"]["time_ms"], timeline["end"]["recorded_ms"]), (got["ended_ms"], got["end_recorded_ms"])
+            )
             report = json.loads(cluster.said("auditor", "report", "--format", "json"))
             self.assertLessEqual(report["durations"]["max_ms"], 3000)
 

@@ -15,7 +15,14 @@ PROBE_RESULT = 52
 
 
 def report(target="orders-db", **found):
-    return {"target": target, "kind": "postgresql", "resource": "db/prod/orders", "rounds": 60, "revoked_ms_max": 9, **found}
+    return {
+        "target": target,
+        "kind": "postgresql",
+        "resource": "db/prod/orders",
+        "rounds": 60,
+        "revoked_ms_max": 9,
+        **found,
+    }
 
 
 class ProbeResults(unittest.TestCase):
@@ -25,7 +32,9 @@ class ProbeResults(unittest.TestCase):
         cls.cluster.__enter__()
         cls.cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober", "requester")
         cls.cluster.call("dev2", "Cluster", "ReportProbe", report=report())
-        cls.cluster.call("dev2", "Cluster", "ReportProbe", report=report("web", violations=1, finding="a page was still shown"))
+        cls.cluster.call(
+            "dev2", "Cluster", "ReportProbe", report=report("web", violations=1, finding="a page was still shown")
+        )
 
     @classmethod
     def tearDownClass(cls):
@@ -36,7 +45,10 @@ class ProbeResults(unittest.TestCase):
 
     def test_report_lists_faults_first_and_sets_its_exit_code(self):
         text = self.cluster.lapse("auditor", "report", code=7).stdout
-        self.assertRegex(text, r"(?m)^web +\S+ +user:dev2 +ACCESS AFTER REVOCATION OR EXPIRY \(1\)(?s:.*)^orders-db +\S+ +user:dev2 +tested 60 times, access ended within 9 ms")
+        self.assertRegex(
+            text,
+            r"(?m)^web +\S+ +user:dev2 +ACCESS AFTER REVOCATION OR EXPIRY \(1\)(?s:.*)^orders-db +\S+ +user:dev2 +tested 60 times, access ended within 9 ms",
+        )
         self.assertIn("a page was still shown", text)
         page = self.cluster.lapse("auditor", "report", "--format", "html", code=7).stdout
         self.assertIn("Probe results", page)
@@ -62,7 +74,9 @@ class ProbeResults(unittest.TestCase):
         self.assertEqual(len(self.query_results("oncall")), 2)
         self.assertEqual(self.query_results("dev1"), [])
         self.assertEqual(self.query_results("dev2"), [])
-        begun = self.cluster.call("oncall", "Audit", "Query", filter={"types": [PROBE_RESULT], "from_ms": -1}, in_force=True).records
+        begun = self.cluster.call(
+            "oncall", "Audit", "Query", filter={"types": [PROBE_RESULT], "from_ms": -1}, in_force=True
+        ).records
         self.assertEqual(list(begun), [], "an approver must not receive the grants of other users")
 
 

@@ -39,26 +39,52 @@ class Report(unittest.TestCase):
     def test_report_counts_events(self):
         document = json.loads(self.report("--format", "json"))
         counts = document["counts"]
-        self.assertEqual((counts["requested"], counts["activated"], counts["revoked"], counts["completed"]), (5, 5, 3, 1))
-        self.assertEqual({row["name"]: row["requested"] for row in document["by_resource"]}, {"db/prod/orders": 3, "web/shop": 2})
+        self.assertEqual(
+            (counts["requested"], counts["activated"], counts["revoked"], counts["completed"]), (5, 5, 3, 1)
+        )
+        self.assertEqual(
+            {row["name"]: row["requested"] for row in document["by_resource"]}, {"db/prod/orders": 3, "web/shop": 2}
+        )
         self.assertEqual((document["evidence"]["ended"], document["evidence"]["complete"]), (4, 4))
         self.assertEqual(document["revocation_to_last_point"]["count"], 3)
-        self.assertGreaterEqual(document["revocation_to_last_point"]["max_ms"], document["revocation_to_last_point"]["p50_ms"])
+        self.assertGreaterEqual(
+            document["revocation_to_last_point"]["max_ms"], document["revocation_to_last_point"]["p50_ms"]
+        )
         self.assertEqual([row["resource"] for row in document["standing"]["long_grants"]], ["web/shop"])
 
     def test_same_numbers_come_from_an_export(self):
         with tempfile.TemporaryDirectory() as temporary:
             export, keys = pathlib.Path(temporary) / "audit.jsonl", pathlib.Path(temporary) / "keys.json"
             export.write_text(self.cluster.lapse("auditor", "audit", "export").stdout)
-            keys.write_text(eventually("the keys of all nodes are listed", lambda: (text := self.cluster.lapse("auditor", "audit", "keys").stdout).count("\n") == 3 and text))
-            live, offline = (json.loads(self.report("--format", "json", *args)) for args in ((), ("--export", export, "--keys", keys)))
-            for part in ("counts", "by_rule", "by_resource", "durations", "evidence", "revocation_to_each_point", "standing"):
+            keys.write_text(
+                eventually(
+                    "the keys of all nodes are listed",
+                    lambda: (text := self.cluster.lapse("auditor", "audit", "keys").stdout).count("\n") == 3 and text,
+                )
+            )
+            live, offline = (
+                json.loads(self.report("--format", "json", *args))
+                for args in ((), ("--export", export, "--keys", keys))
+            )
+            for part in (
+                "counts",
+                "by_rule",
+                "by_resource",
+                "durations",
+                "evidence",
+                "revocation_to_each_point",
+                "standing",
+            ):
                 self.assertEqual(live[part], offline[part], part)
 
     def test_period_excludes_earlier_events(self):
         document = json.loads(self.report("--format", "json", "--from", "2999-01-01T00:00:00Z"))
         self.assertEqual(document["counts"], {})
-        self.assertIn("user:oncall", [binding["member"] for binding in document["standing"]["roles"]], "standing roles from before the period must be listed")
+        self.assertIn(
+            "user:oncall",
+            [binding["member"] for binding in document["standing"]["roles"]],
+            "standing roles from before the period must be listed",
+        )
         self.report("--from", "2026-01-02T00:00:00Z", "--to", "2026-01-01T00:00:00Z", code=64)
 
     def test_standalone_html_page_has_plots(self):
@@ -68,7 +94,11 @@ class Report(unittest.TestCase):
 
     def test_text_format_describes_the_numbers(self):
         text = self.report()
-        for word in ("Complete evidence: 100.0% (4 of 4", "Until the last enforcement point", "Active grants for more than eight hours"):
+        for word in (
+            "Complete evidence: 100.0% (4 of 4",
+            "Until the last enforcement point",
+            "Active grants for more than eight hours",
+        ):
             self.assertIn(word, text)
 
 

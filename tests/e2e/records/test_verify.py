@@ -47,7 +47,9 @@ class Verify(unittest.TestCase):
     @classmethod
     def all_keys(cls):
         """Waits for the keys of all three nodes. A node learns the other nodes' keys gradually, and any node may sign."""
-        keys = eventually("a node knows the keys of all three", lambda: (text := cls.lapse("audit", "keys")).count("\n") == 3 and text)
+        keys = eventually(
+            "a node knows the keys of all three", lambda: (text := cls.lapse("audit", "keys")).count("\n") == 3 and text
+        )
         return cls.save("keys.json", keys)
 
     def verify(self, path, *args, code=0):
@@ -72,7 +74,9 @@ class Verify(unittest.TestCase):
         self.assertIn("heads from --head: 1 matching", out)
 
     def test_protobufs_own_library_reads_an_export(self):
-        lines = [json_format.Parse(line, messages("export").ExportLine()) for line in self.export.read_text().splitlines()]
+        lines = [
+            json_format.Parse(line, messages("export").ExportLine()) for line in self.export.read_text().splitlines()
+        ]
         records = [line.record for line in lines if line.HasField("record")]
         self.assertGreater(len(records), 10)
         for record in records:
@@ -83,16 +87,22 @@ class Verify(unittest.TestCase):
         mine = records(self.export.read_text())
         for node in self.cluster.nodes:
             theirs = records(self.lapse("audit", "export", "--endpoints", node.endpoint))
-            self.assertEqual(theirs[:len(mine)], mine)
+            self.assertEqual(theirs[: len(mine)], mine)
 
     def test_a_flipped_byte_is_reported(self):
         def flip(lines):
             event = json.loads(lines[5])["record"]["event"]
             self.record(lines, 5, event=event[:20] + ("A" if event[20] != "A" else "B") + event[21:])
+
         self.assertIn("record 5: ", self.verify(self.tampered(flip), code=2))
 
     def test_a_changed_hash_is_reported(self):
-        self.assertIn("record 4: ", self.verify(self.tampered(lambda lines: self.record(lines, 4, hash=base64.b64encode(bytes(32)).decode())), code=2))
+        self.assertIn(
+            "record 4: ",
+            self.verify(
+                self.tampered(lambda lines: self.record(lines, 4, hash=base64.b64encode(bytes(32)).decode())), code=2
+            ),
+        )
 
     def test_a_changed_readable_form_is_reported(self):
         change = lambda lines: lines.__setitem__(7, lines[7].replace('"actor":"', '"actor":"x'))
@@ -106,7 +116,10 @@ class Verify(unittest.TestCase):
         self.assertIn("record 6 is missing: found record 7 instead", self.verify(self.tampered(change), code=2))
 
     def test_an_inserted_record_is_reported(self):
-        self.assertIn("record 6 is out of order: expected record 7", self.verify(self.tampered(lambda lines: lines[:7] + [lines[6]] + lines[7:]), code=2))
+        self.assertIn(
+            "record 6 is out of order: expected record 7",
+            self.verify(self.tampered(lambda lines: lines[:7] + [lines[6]] + lines[7:]), code=2),
+        )
 
     def test_a_cut_file_is_reported(self):
         self.assertIn("truncated", self.verify(self.tampered(lambda lines: lines[:9]), code=2))
@@ -128,7 +141,10 @@ class Verify(unittest.TestCase):
         bad = self.save("bad.json", json.dumps(line) + "\n")
         self.assertIn("signature", self.verify(self.export, "--head", bad, code=2))
         line["head"]["public_key"] = base64.b64encode(b"1" * 32).decode()
-        self.assertIn("not a trusted key", self.verify(self.export, "--head", self.save("bad.json", json.dumps(line) + "\n"), code=2))
+        self.assertIn(
+            "not a trusted key",
+            self.verify(self.export, "--head", self.save("bad.json", json.dumps(line) + "\n"), code=2),
+        )
 
     def archive(self, name, *args, code=0, lapse=None):
         """Creates an archive with five records per file, so that a small cluster fills several files. Returns the files, oldest first."""
@@ -143,12 +159,22 @@ class Verify(unittest.TestCase):
         whole = self.verify(self.dir / "archive")
         self.assertIn(f"records 1 to {5 * len(files)}, ", whole)
         self.assertNotIn("NOT SIGNED", whole)
-        self.verify(*files[1:], "--head", self.save("head.json", [line for line in gzip.open(files[-1], "rt") if '"head"' in line][-1]))
+        self.verify(
+            *files[1:],
+            "--head",
+            self.save("head.json", [line for line in gzip.open(files[-1], "rt") if '"head"' in line][-1]),
+        )
         records = self.export.read_text().count('{"record"')
-        self.assertIn(f"records 1 to {records}, ", self.verify(self.dir / "archive", self.export), "an overlapping export must continue the archive")
+        self.assertIn(
+            f"records 1 to {records}, ",
+            self.verify(self.dir / "archive", self.export),
+            "an overlapping export must continue the archive",
+        )
 
     def test_an_archive_resumes_where_it_stopped(self):
-        state = lambda: {file.name: (file.stat().st_mtime_ns, file.stat().st_ino) for file in (self.dir / "goes-on").iterdir()}
+        state = lambda: {
+            file.name: (file.stat().st_mtime_ns, file.stat().st_ino) for file in (self.dir / "goes-on").iterdir()
+        }
         self.assertEqual(self.archive("goes-on", "--before", "2020-01-01T00:00:00Z"), [])
         files = self.archive("goes-on")
         files[-1].unlink()  # Simulates a run that stopped before this file.
@@ -156,7 +182,10 @@ class Verify(unittest.TestCase):
         before = state()
         self.assertEqual(self.archive("goes-on"), files)
         after = state()
-        self.assertEqual({name: after[name] for name in before if name != "unfinished"}, {name: at for name, at in before.items() if name != "unfinished"})
+        self.assertEqual(
+            {name: after[name] for name in before if name != "unfinished"},
+            {name: at for name, at in before.items() if name != "unfinished"},
+        )
         self.assertNotIn("unfinished", after)
         self.archive("goes-on")
         self.assertEqual(state(), after, "no record may be written twice")
@@ -166,6 +195,7 @@ class Verify(unittest.TestCase):
             def rewrite(files):
                 text = change(gzip.open(files[1], "rt").read().splitlines())
                 files[1].write_bytes(gzip.compress(("\n".join(text) + "\n").encode()))
+
             return rewrite
 
         def flip(files):
@@ -177,11 +207,14 @@ class Verify(unittest.TestCase):
             aside = files[1].rename(files[1].with_name("aside"))
             files[2].rename(files[1])
             aside.rename(files[2])
+
         ways = {
             "": flip,
             "truncated": lambda files: files[1].write_bytes(files[1].read_bytes()[:-40]),
             "record 8 is missing": lines(lambda text: text[:3] + text[4:]),
-            "record 7: its readable form": lines(lambda text: [*text[:2], text[2].replace('"actor":"', '"actor":"x'), *text[3:]]),
+            "record 7: its readable form": lines(
+                lambda text: [*text[:2], text[2].replace('"actor":"', '"actor":"x'), *text[3:]]
+            ),
             "has no trailer": lines(lambda text: text[:-1]),
             "records 6 to 10 are missing": lambda files: files[1].unlink(),
             "are missing between": swap,
@@ -199,7 +232,11 @@ class Verify(unittest.TestCase):
         last = 5 * len(self.archive("before"))
         grant = self.cluster.request_active(resource="db/prod/later")
         self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over")
-        reported = json.loads(self.cluster.lapse("auditor", "evidence", grant.id, "--archive", self.dir / "before", "--format", "json", code=None).stdout)
+        reported = json.loads(
+            self.cluster.lapse(
+                "auditor", "evidence", grant.id, "--archive", self.dir / "before", "--format", "json", code=None
+            ).stdout
+        )
         alone = json.loads(self.cluster.lapse("auditor", "evidence", grant.id, "--format", "json", code=None).stdout)
         self.assertEqual(reported["timeline"], alone["timeline"])
         self.assertIn("records 1 to ", reported["proof"]["text"])
@@ -217,11 +254,18 @@ class Verify(unittest.TestCase):
             old.wait_ready()
             for _ in range(4):
                 old.request_active()
-            keys = eventually("the keys of all nodes are listed", lambda: (text := old.lapse("auditor", "audit", "keys").stdout).count("\n") == 3 and text)
+            keys = eventually(
+                "the keys of all nodes are listed",
+                lambda: (text := old.lapse("auditor", "audit", "keys").stdout).count("\n") == 3 and text,
+            )
             last = old.status(old.nodes[0]).revision
             before = self.archive("before-loss", lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
-            head = eventually("a head covers the records that will be lost", lambda: int(json.loads(text := old.lapse("auditor", "audit", "head").stdout)["head"]["revision"])
-                              >= last and text)
+            head = eventually(
+                "a head covers the records that will be lost",
+                lambda: int(json.loads(text := old.lapse("auditor", "audit", "head").stdout)["head"]["revision"])
+                >= last
+                and text,
+            )
             keys, head = self.save("old-keys.json", keys), self.save("before.json", head)
             for node in old.nodes:
                 node.kill()
@@ -233,11 +277,18 @@ class Verify(unittest.TestCase):
                 old.request_active(resource="db/other")
             export = self.save("restored.jsonl", old.lapse("auditor", "audit", "export").stdout)
             self.verify(export, "--keys", keys)
-            self.assertIn("its hash differs from the head signed", self.verify(export, "--keys", keys, "--head", head, code=2))
+            self.assertIn(
+                "its hash differs from the head signed", self.verify(export, "--keys", keys, "--head", head, code=2)
+            )
             self.assertGreater(len(before), 0)
             self.archive("before-loss", code=2, lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
-            mine, theirs = self.archive("mine"), self.archive("theirs", lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
-            self.assertIn("the export belongs to cluster", old.lapse("auditor", "audit", "archive", "--out", self.dir / "mine", code=2).stderr)
+            mine, theirs = self.archive("mine"), self.archive(
+                "theirs", lapse=lambda *args, code: old.lapse("auditor", *args, code=code)
+            )
+            self.assertIn(
+                "the export belongs to cluster",
+                old.lapse("auditor", "audit", "archive", "--out", self.dir / "mine", code=2).stderr,
+            )
             self.assertIn("not a trusted key", self.verify(theirs[0], code=2))
             shutil.copy(theirs[1], mine[1])
             self.assertIn("the export belongs to cluster", self.verify(self.dir / "mine", "--keys", keys, code=2))
@@ -248,7 +299,11 @@ class Verify(unittest.TestCase):
         self.assertEqual([e["metadata"]["sequence"] for e in events], list(range(1, len(events) + 1)))
 
     def test_wrong_usage_is_explained(self):
-        for args in (("--from-revision", "0"), ("--from-revision", "9", "--to-revision", "5"), ("--to-revision", "99999")):
+        for args in (
+            ("--from-revision", "0"),
+            ("--from-revision", "9", "--to-revision", "5"),
+            ("--to-revision", "99999"),
+        ):
             self.lapse("audit", "export", *args, code=64)
         self.lapse("audit", "query", "--type", "NONSENSE", code=64)
         self.lapse("audit", "export", user="dev1", code=2)
@@ -264,11 +319,18 @@ class Verify(unittest.TestCase):
         self.assertNotIn("\x1b", out)
 
     def test_a_tail_resumes_at_the_given_revision(self):
-        lines = self.lapse("audit", "query", "--follow", "--from-revision", "3", "--limit", "4", "--output", "json").splitlines()
-        self.assertEqual([json.loads(line)["record"]["revision"] for line in lines if '"record"' in line], ["3", "4", "5", "6"])
+        lines = self.lapse(
+            "audit", "query", "--follow", "--from-revision", "3", "--limit", "4", "--output", "json"
+        ).splitlines()
+        self.assertEqual(
+            [json.loads(line)["record"]["revision"] for line in lines if '"record"' in line], ["3", "4", "5", "6"]
+        )
 
     def test_a_query_finds_what_matches(self):
-        revoked = [json.loads(line)["record"]["readable"] for line in self.lapse("audit", "query", "--type", "REVOKED", "--output", "json").splitlines()]
+        revoked = [
+            json.loads(line)["record"]["readable"]
+            for line in self.lapse("audit", "query", "--type", "REVOKED", "--output", "json").splitlines()
+        ]
         self.assertEqual([(e["type"], e["grant"]["reason"]) for e in revoked], [("EVENT_REVOKED", "over")])
 
     def test_a_file_without_a_head_is_rejected_as_a_head(self):

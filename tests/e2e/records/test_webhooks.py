@@ -105,11 +105,15 @@ class Webhooks(unittest.TestCase):
         cluster.settings["webhooks-file"] = str(file)
         cluster.__enter__()
         self.addCleanup(cluster.__exit__, None, None, None)
-        eventually("the webhooks are loaded", lambda: cluster.leader().metric("lapse_webhooks") == settings.count("url ="))
+        eventually(
+            "the webhooks are loaded", lambda: cluster.leader().metric("lapse_webhooks") == settings.count("url =")
+        )
         return cluster
 
     def seen(self, kind, grant, path="/chat"):
-        return [e for e in self.receiver.events(path) if e["type"] == f"lapse.v1.{kind}" and e.get("subject") == grant.id]
+        return [
+            e for e in self.receiver.events(path) if e["type"] == f"lapse.v1.{kind}" and e.get("subject") == grant.id
+        ]
 
     def counted(self, cluster, what):
         """Returns the counter's sum over all nodes. The leader may change on a busy machine, and the next leader counts from 0."""
@@ -119,17 +123,25 @@ class Webhooks(unittest.TestCase):
         cluster.grants("operator", "Revoke", node, grant_id=grant.id, reason="laptop lost")
 
     def test_each_event_is_delivered_in_order_with_details_and_a_signature(self):
-        cluster = self.cluster("[chat]\nurl = {url}/chat\nsecret-file = {secret}\nevents = REQUESTED,APPROVED,REVOKED\n")
+        cluster = self.cluster(
+            "[chat]\nurl = {url}/chat\nsecret-file = {secret}\nevents = REQUESTED,APPROVED,REVOKED\n"
+        )
         grants = [cluster.request_active() for _ in range(5)]
         for grant in grants:
             self.end(cluster, grant)
         eventually("the last revocation is delivered", lambda: self.seen("REVOKED", grants[-1]))
         reported = self.receiver.events()
         revisions = [int(event["data"]["revision"]) for event in reported]
-        self.assertEqual(revisions, sorted(set(revisions)), "without failures, each event must arrive once and in order")
-        self.assertEqual({event["type"] for event in reported}, {f"lapse.v1.{kind}" for kind in ("REQUESTED", "APPROVED", "REVOKED")})
+        self.assertEqual(
+            revisions, sorted(set(revisions)), "without failures, each event must arrive once and in order"
+        )
+        self.assertEqual(
+            {event["type"] for event in reported}, {f"lapse.v1.{kind}" for kind in ("REQUESTED", "APPROVED", "REVOKED")}
+        )
         end = self.seen("REVOKED", grants[0])[0]
-        self.assertEqual((end["data"]["grant"]["reason"], end["data"]["grant"]["subject"]), ("laptop lost", grants[0].subject))
+        self.assertEqual(
+            (end["data"]["grant"]["reason"], end["data"]["grant"]["subject"]), ("laptop lost", grants[0].subject)
+        )
         for headers, body in self.receiver.at("/chat"):
             signed = f"{headers['webhook-id']}.{headers['webhook-timestamp']}.".encode() + body
             expected = base64.b64encode(hmac.new(SECRET.encode(), signed, hashlib.sha256).digest()).decode()
@@ -144,10 +156,17 @@ class Webhooks(unittest.TestCase):
         eventually("the new webhook is loaded", lambda: cluster.leader().metric("lapse_webhooks") == 2)
         last = cluster.request_active()
         self.end(cluster, last)
-        eventually("both webhooks receive the event", lambda: self.seen("REVOKED", last) and self.seen("REVOKED", last, "/tickets"))
+        eventually(
+            "both webhooks receive the event",
+            lambda: self.seen("REVOKED", last) and self.seen("REVOKED", last, "/tickets"),
+        )
         self.assertEqual([len(self.seen("REVOKED", grant)) for grant in grants], [1] * len(grants))
         self.assertEqual(len(self.receiver.at("/tickets")), 1)
-        self.assertEqual([node.kill(signal.SIGTERM) for node in cluster.nodes], [0, 0, 0], "an idle webhook must not block the node's shutdown")
+        self.assertEqual(
+            [node.kill(signal.SIGTERM) for node in cluster.nodes],
+            [0, 0, 0],
+            "an idle webhook must not block the node's shutdown",
+        )
 
     def test_rejected_delivery_is_retried_until_it_succeeds(self):
         self.receiver.answer = lambda path, attempt: 503 if attempt < 2 else 200
@@ -155,7 +174,9 @@ class Webhooks(unittest.TestCase):
         grant = cluster.request_active()
         self.end(cluster, grant)
         eventually("the third attempt arrives", lambda: len(self.receiver.events()) == 3)
-        self.assertEqual(len({event["id"] for event in self.receiver.events()}), 1, "all attempts must carry the same event and ID")
+        self.assertEqual(
+            len({event["id"] for event in self.receiver.events()}), 1, "all attempts must carry the same event and ID"
+        )
         eventually("the delivery is counted", lambda: self.counted(cluster, "delivered") == 1)
         self.assertEqual(self.counted(cluster, "failed"), 2)
 
@@ -176,7 +197,9 @@ class Webhooks(unittest.TestCase):
 
     def test_hanging_webhook_delays_no_other_webhook(self):
         self.receiver.answer = lambda path, attempt: None if path == "/hangs" else 200
-        cluster = self.cluster("[hangs]\nurl = {url}/hangs\nevents = REVOKED\ntimeout = 60s\n\n[chat]\nurl = {url}/chat\nevents = REVOKED\n")
+        cluster = self.cluster(
+            "[hangs]\nurl = {url}/hangs\nevents = REVOKED\ntimeout = 60s\n\n[chat]\nurl = {url}/chat\nevents = REVOKED\n"
+        )
         grants = [cluster.request_active() for _ in range(3)]
         for grant in grants:
             self.end(cluster, grant)
@@ -235,7 +258,9 @@ class Webhooks(unittest.TestCase):
 
     def test_secrets_and_webhook_urls_are_never_logged(self):
         self.receiver.answer = lambda path, attempt: 500 if attempt == 0 else 200
-        cluster = self.cluster("[chat]\nurl = {url}/chat-with-a-token-in-it\nsecret-file = {secret}\nevents = REVOKED\n")
+        cluster = self.cluster(
+            "[chat]\nurl = {url}/chat-with-a-token-in-it\nsecret-file = {secret}\nevents = REVOKED\n"
+        )
         self.end(cluster, cluster.request_active())
         eventually("the delivery is counted", lambda: self.counted(cluster, "delivered") == 1)
         for node in cluster.nodes:
@@ -243,8 +268,10 @@ class Webhooks(unittest.TestCase):
             self.assertNotIn(SECRET, node.log())
 
     def test_caep_reports_the_end_of_a_session_as_a_signed_token(self):
-        cluster = self.cluster("[idp]\nkind = caep\nurl = {url}/caep\nissuer = https://lapse.example.org\naudience = https://idp.example.org\n"
-                               "signing-key-file = {key}\n")
+        cluster = self.cluster(
+            "[idp]\nkind = caep\nurl = {url}/caep\nissuer = https://lapse.example.org\naudience = https://idp.example.org\n"
+            "signing-key-file = {key}\n"
+        )
         grant = cluster.request_active()
         self.end(cluster, grant)
         eventually("the token has arrived", lambda: self.receiver.at("/caep"))
@@ -258,8 +285,18 @@ class Webhooks(unittest.TestCase):
         self.assertEqual(claims["events"][ENDED]["reason_admin"]["en"], "laptop lost")
         for name, content in (("signed", f"{header}.{payload}".encode()), ("signature", base64url(signature))):
             (cluster.dir / name).write_bytes(content)
-        verify = ["openssl", "pkeyutl", "-verify", "-inkey", cluster.dir / "caep.pem", "-rawin", "-in", cluster.dir / "signed",
-                  "-sigfile", cluster.dir / "signature"]
+        verify = [
+            "openssl",
+            "pkeyutl",
+            "-verify",
+            "-inkey",
+            cluster.dir / "caep.pem",
+            "-rawin",
+            "-in",
+            cluster.dir / "signed",
+            "-sigfile",
+            cluster.dir / "signature",
+        ]
         self.assertEqual(subprocess.run(verify, capture_output=True).returncode, 0)
 
     def said(self, chat):
@@ -272,18 +309,32 @@ class Webhooks(unittest.TestCase):
         return "\n".join(body.decode() for _, body in self.receiver.at(f"/{chat}"))
 
     def test_slack_and_teams_messages_have_their_formats_and_a_link_to_decide(self):
-        cluster = self.cluster("[slack]\nkind = slack\nurl = {url}/slack\nconsole = https://lapse.example.com/\n"
-                               "[teams]\nkind = teams\nurl = {url}/teams\nconsole = https://lapse.example.com/\n")
-        hostile = "<!channel> <@U123> *now* <http://evil.example|click> [x](http://evil.example) @all `x`\n\u202e\"\\" + "x" * 900
-        requested = cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"],
-                               justification=hostile, duration_ms=3_600_000).grant
+        cluster = self.cluster(
+            "[slack]\nkind = slack\nurl = {url}/slack\nconsole = https://lapse.example.com/\n"
+            "[teams]\nkind = teams\nurl = {url}/teams\nconsole = https://lapse.example.com/\n"
+        )
+        hostile = (
+            '<!channel> <@U123> *now* <http://evil.example|click> [x](http://evil.example) @all `x`\n\u202e"\\'
+            + "x" * 900
+        )
+        requested = cluster.grants(
+            "dev1",
+            "Request",
+            subject=principal("dev1"),
+            resource="db/prod/orders",
+            actions=["read"],
+            justification=hostile,
+            duration_ms=3_600_000,
+        ).grant
         page = f"https://lapse.example.com/#/request/{requested.id}"
         for chat in ("slack", "teams"):
             eventually(f"{chat} receives the link to the console", lambda chat=chat: page in self.said(chat))
             self.assertIn("<U+202E>" if chat == "teams" else "&lt;U+202E&gt;", self.said(chat))
             self.assertIn("any approver", self.said(chat))
         text = self.receiver.events("/slack")[0]["text"]
-        self.assertEqual(text.replace(f"<{page}|Open in the console>", "").count("<"), 0, "all other markup must be escaped")
+        self.assertEqual(
+            text.replace(f"<{page}|Open in the console>", "").count("<"), 0, "all other markup must be escaped"
+        )
         grant = cluster.grants("oncall", "Approve", grant_id=requested.id, comment="go ahead").grant
         self.end(cluster, grant)
         for chat in ("slack", "teams"):
@@ -310,7 +361,9 @@ class Webhooks(unittest.TestCase):
         many = [cluster.request_active() for _ in range(3)]
         cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="laptop lost")
         eventually("one summary is delivered", lambda: f"revoked {len(many)} grants at once" in self.said("slack"))
-        self.assertNotIn("nobody is left", self.said("slack"), "a bulk revocation that revoked no grant must not be sent")
+        self.assertNotIn(
+            "nobody is left", self.said("slack"), "a bulk revocation that revoked no grant must not be sent"
+        )
 
     def test_next_leader_delivers_pending_chat_messages(self):
         self.receiver.answer = lambda path, attempt: 503 if self.refuses else 200
@@ -324,7 +377,10 @@ class Webhooks(unittest.TestCase):
         before = len(self.receiver.at("/teams"))
         self.refuses = False
         for grant in grants:
-            eventually("the next leader delivers the message", lambda grant=grant: any(grant.id.encode() in body for _, body in self.receiver.at("/teams")[before:]))
+            eventually(
+                "the next leader delivers the message",
+                lambda grant=grant: any(grant.id.encode() in body for _, body in self.receiver.at("/teams")[before:]),
+            )
 
     def test_node_refuses_to_start_with_invalid_webhooks(self):
         cluster = self.cluster("[chat]\nurl = {url}/chat\n")

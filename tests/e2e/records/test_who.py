@@ -20,7 +20,9 @@ def moment(unix_ms):
 
 class Who(unittest.TestCase):
     def who(self, resource, *args, user="auditor", code=0):
-        return json.loads(self.cluster.lapse(user, "audit", "who", resource, *args, "--format", "json", code=code).stdout)
+        return json.loads(
+            self.cluster.lapse(user, "audit", "who", resource, *args, "--format", "json", code=code).stdout
+        )
 
     def subjects(self, response):
         return [access["grant"]["subject"] for access in response["access"]]
@@ -33,7 +35,10 @@ class Who(unittest.TestCase):
             with Probe(self.cluster, "edge-1") as probe:
                 probe.wait_deciding()
                 grant = self.cluster.request_active(resource="db/prod/*")
-                eventually("the session is admitted", lambda: probe.ask("session", grant.subject, "db/prod/orders", "read", "psql")["number"])
+                eventually(
+                    "the session is admitted",
+                    lambda: probe.ask("session", grant.subject, "db/prod/orders", "read", "psql")["number"],
+                )
                 eventually("the session is recorded", lambda: "psql" in self.cluster.said("operator", "sessions"))
                 orders = self.cluster.request_active(subject=principal("auditor"))
                 period = "--from", moment(orders.activated_ms), "--to", moment(orders.activated_ms + 1)
@@ -44,7 +49,10 @@ class Who(unittest.TestCase):
             self.assertEqual(self.subjects(response), ["user:auditor", "user:dev1"])
             self.assertEqual(response["missing"], [])
             mine = response["access"][1]
-            self.assertEqual((mine["grant"]["justification"], mine["grant"]["approvals"][0]["approver"]), ("look at order 4711", "user:oncall"))
+            self.assertEqual(
+                (mine["grant"]["justification"], mine["grant"]["approvals"][0]["approver"]),
+                ("look at order 4711", "user:oncall"),
+            )
             self.assertEqual([receipt["point"] for receipt in mine["enforcement"]["receipts"]], ["edge-1"])
             self.assertEqual(self.subjects(self.who("db/prod/*", *period)), ["user:auditor", "user:dev1", "user:dev2"])
             text = self.cluster.said("auditor", "audit", "who", "db/prod/orders", *period)
@@ -54,7 +62,9 @@ class Who(unittest.TestCase):
             export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
             export.write_text(self.cluster.said("auditor", "audit", "export"))
             keys.write_text(self.cluster.said("auditor", "audit", "keys"))
-            self.assertEqual(self.who("db/prod/orders", *period, "--export", export, "--keys", keys)["access"], response["access"])
+            self.assertEqual(
+                self.who("db/prod/orders", *period, "--export", export, "--keys", keys)["access"], response["access"]
+            )
 
             query = "audit", "query", "--resource", "db/prod/*", *period, "--output", "id"
             found = self.cluster.said("auditor", *query)
@@ -63,8 +73,12 @@ class Who(unittest.TestCase):
             self.assertEqual(self.cluster.said("auditor", *query, "--export", export), found)
 
             self.cluster.lapse("dev1", "audit", "who", "db/prod/orders", code=2)
-            self.assertIn("db/prod/orders", self.cluster.lapse("auditor", "audit", "who", "bd/prod/orders", code=6).stderr)
-            self.cluster.lapse("auditor", "audit", "who", "db/prod/orders", "--from", period[3], "--to", period[1], code=64)
+            self.assertIn(
+                "db/prod/orders", self.cluster.lapse("auditor", "audit", "who", "bd/prod/orders", code=6).stderr
+            )
+            self.cluster.lapse(
+                "auditor", "audit", "who", "db/prod/orders", "--from", period[3], "--to", period[1], code=64
+            )
 
 
 if __name__ == "__main__":

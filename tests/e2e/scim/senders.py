@@ -21,7 +21,12 @@ Answer = collections.namedtuple("Answer", "status body headers")
 class ScimCluster(LoginCluster):
     def __init__(self, nodes=1, **options):
         self.scim_ports = free_ports(nodes)
-        super().__init__(nodes, settings={"listen-scim": lambda node: f"127.0.0.1:{self.scim_ports[node.id - 1]}"} | options.pop("settings", {}), **options)
+        super().__init__(
+            nodes,
+            settings={"listen-scim": lambda node: f"127.0.0.1:{self.scim_ports[node.id - 1]}"}
+            | options.pop("settings", {}),
+            **options,
+        )
 
     def sender(self, kind, name, issuer="corp"):
         """Creates a SCIM client, which sends its requests to the first node."""
@@ -60,7 +65,9 @@ class Sender:
         for is_new in self.connection is None, True:
             self.connection = self.connect() if is_new else self.connection
             try:
-                self.connection.request(method, path, text, {"Authorization": self.authorization(), "Content-Type": self.content_type})
+                self.connection.request(
+                    method, path, text, {"Authorization": self.authorization(), "Content-Type": self.content_type}
+                )
                 answer = self.connection.getresponse()
                 return Answer(answer.status, json.loads(answer.read() or "null"), answer.headers)
             except (OSError, http.client.HTTPException):
@@ -74,11 +81,20 @@ class Sender:
         return answer
 
     def patch(self, path, *operations):
-        return self.send("PATCH", path, {"schemas": ["urn:ietf:params:scim:api:messages:2.0:PatchOp"], "Operations": operations})
+        return self.send(
+            "PATCH", path, {"schemas": ["urn:ietf:params:scim:api:messages:2.0:PatchOp"], "Operations": operations}
+        )
 
     def user(self, name):
-        return {"schemas": [USER], "userName": f"{name}@corp.example", "externalId": f"sub-{name}", "active": True, "displayName": name,
-                "name": {"givenName": "Dev", "familyName": name}, "emails": [{"primary": True, "type": "work", "value": f"{name}@mail.example"}]}
+        return {
+            "schemas": [USER],
+            "userName": f"{name}@corp.example",
+            "externalId": f"sub-{name}",
+            "active": True,
+            "displayName": name,
+            "name": {"givenName": "Dev", "familyName": name},
+            "emails": [{"primary": True, "type": "work", "value": f"{name}@mail.example"}],
+        }
 
     def create(self, name, **more):
         """Creates a user and returns the user's ID."""
@@ -88,7 +104,9 @@ class Sender:
         return self.must("POST", "/Groups", {"schemas": [GROUP], "displayName": name, "members": []} | more).body["id"]
 
     def join(self, group, *users):
-        return self.patch(f"/Groups/{group}", {"op": "add", "path": "members", "value": [{"value": user} for user in users]})
+        return self.patch(
+            f"/Groups/{group}", {"op": "add", "path": "members", "value": [{"value": user} for user in users]}
+        )
 
     def members(self, group):
         return {member["value"] for member in self.must("GET", f"/Groups/{group}").body.get("members", [])}
@@ -100,13 +118,20 @@ class Sender:
 
 class Entra(Sender):
     def user(self, name):
-        return super().user(name) | {"schemas": [USER, ENTERPRISE], "meta": {"resourceType": "User"}, "roles": [], ENTERPRISE: {"department": "Sales"}}
+        return super().user(name) | {
+            "schemas": [USER, ENTERPRISE],
+            "meta": {"resourceType": "User"},
+            "roles": [],
+            ENTERPRISE: {"department": "Sales"},
+        }
 
     def set_active(self, user, active):
         return self.patch(f"/Users/{user}", {"op": "Replace", "path": "active", "value": str(active)})
 
     def join(self, group, *users):
-        return self.patch(f"/Groups/{group}", {"op": "Add", "path": "members", "value": [{"value": user} for user in users]})
+        return self.patch(
+            f"/Groups/{group}", {"op": "Add", "path": "members", "value": [{"value": user} for user in users]}
+        )
 
     def leave(self, group, user):
         return self.patch(f"/Groups/{group}", {"op": "Remove", "path": "members", "value": [{"value": user}]})
@@ -144,10 +169,14 @@ class OktaWizard(Okta):
         return self.put(f"/Users/{user}", active=active)
 
     def join(self, group, *users):
-        return self.put(f"/Groups/{group}", members=[{"value": user} for user in sorted(self.members(group) | set(users))])
+        return self.put(
+            f"/Groups/{group}", members=[{"value": user} for user in sorted(self.members(group) | set(users))]
+        )
 
     def leave(self, group, user):
-        return self.put(f"/Groups/{group}", members=[{"value": other} for other in sorted(self.members(group) - {user})])
+        return self.put(
+            f"/Groups/{group}", members=[{"value": other} for other in sorted(self.members(group) - {user})]
+        )
 
     def rename(self, group, name):
         return self.put(f"/Groups/{group}", displayName=name)

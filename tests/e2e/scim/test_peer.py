@@ -18,11 +18,16 @@ def run_life_cycle(sender, prefix):
     reported, names = {}, {}
 
     def plain(resource):
-        return {key: resource[key] for key in KEPT if key in resource} | {"members": sorted(names[each["value"]] for each in resource.get("members", []))}
+        return {key: resource[key] for key in KEPT if key in resource} | {
+            "members": sorted(names[each["value"]] for each in resource.get("members", []))
+        }
 
     def step(what, response, path):
         after = sender.send("GET", path)
-        reported[what] = "ok" if response.status < 300 else response.status, plain(after.body) if after.status == 200 else after.status
+        reported[what] = (
+            "ok" if response.status < 300 else response.status,
+            plain(after.body) if after.status == 200 else after.status,
+        )
 
     def search(endpoint, text):
         found = sender.must("GET", endpoint, filter=text).body
@@ -40,8 +45,15 @@ def run_life_cycle(sender, prefix):
     step("leave", sender.leave(group_id, second), group)
     step("rename", sender.rename(group_id, f"{prefix} renamed"), group)
     search("/Groups", f'displayName eq "{prefix} renamed"')
-    step("update", sender.patch(user, {"op": "Replace", "path": 'emails[type eq "work"].value', "value": "new@mail.example"},
-                                {"op": "Replace", "path": "name.familyName", "value": "Married"}), user)
+    step(
+        "update",
+        sender.patch(
+            user,
+            {"op": "Replace", "path": 'emails[type eq "work"].value', "value": "new@mail.example"},
+            {"op": "Replace", "path": "name.familyName", "value": "Married"},
+        ),
+        user,
+    )
     step("disable", sender.set_active(first, False), user)
     step("enable", sender.set_active(first, True), user)
     step("no such op", sender.patch(user, {"op": "move", "path": "active", "value": False}), user)
@@ -58,15 +70,23 @@ class Peer(unittest.TestCase):
     def test_both_servers_end_up_with_the_same(self):
         cluster, (port,) = self.enterContext(ScimCluster(roles=False)), free_ports(1)
         cluster.apply_issuer(self.enterContext(Issuer()))
-        peer = Process("peer", cluster.dir, "node", pathlib.Path(__file__).with_name("peer.mjs"), BUILD / "scim-peer", port).start()
+        peer = Process(
+            "peer", cluster.dir, "node", pathlib.Path(__file__).with_name("peer.mjs"), BUILD / "scim-peer", port
+        ).start()
         self.addCleanup(peer.stop)
-        eventually("the peer listens", lambda: self.assertIsNone(peer.process.poll(), peer.log()) or fetch(port, "/")[0])
+        eventually(
+            "the peer listens", lambda: self.assertIsNone(peer.process.poll(), peer.log()) or fetch(port, "/")[0]
+        )
         for kind in PROVIDERS:
             with self.subTest(kind.__name__):
                 name = kind.__name__.lower()
                 ours, theirs = run_life_cycle(cluster.sender(kind, name), name), run_life_cycle(kind(port, "any"), name)
-                self.assertEqual((ours["leave"][1]["members"], ours["disable"][1]["active"]), ([f"{name}1", f"{name}3"], False))
-                for what in ("disable", "enable") if kind is Entra else ():  # Entra sends "False" and "True" as strings.
+                self.assertEqual(
+                    (ours["leave"][1]["members"], ours["disable"][1]["active"]), ([f"{name}1", f"{name}3"], False)
+                )
+                for what in (
+                    ("disable", "enable") if kind is Entra else ()
+                ):  # Entra sends "False" and "True" as strings.
                     self.assertEqual((ours.pop(what)[0], theirs.pop(what)[0]), ("ok", 400))
                 self.assertEqual({what: (ours[what], theirs[what]) for what in ours if ours[what] != theirs[what]}, {})
 

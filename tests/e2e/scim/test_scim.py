@@ -52,7 +52,10 @@ class Scim(unittest.TestCase):
         return person
 
     def leavers(self):
-        return {each["id"]: each["state"] for each in map(json.loads, self.operator("scim", "leavers", "--output", "json").splitlines())}
+        return {
+            each["id"]: each["state"]
+            for each in map(json.loads, self.operator("scim", "leavers", "--output", "json").splitlines())
+        }
 
     def start_proxy(self):
         cls = type(self)
@@ -69,7 +72,9 @@ class Scim(unittest.TestCase):
         """Opens a session for this user through the proxy, under a grant that the user has requested."""
         self.start_proxy()
         self.cluster.request_active(resource=test_proxy.RESOURCE, actions=("read",), subject=principal(name))
-        eventually("the proxy admits the session", lambda: self.proxy.psql("read", "select 1", person=name).returncode == 0)
+        eventually(
+            "the proxy admits the session", lambda: self.proxy.psql("read", "select 1", person=name).returncode == 0
+        )
         session = object.__new__(Session)
         session.open("psql", "-XAtq", self.proxy.conninfo("read", person=name))
         return self.enterContext(session)
@@ -81,13 +86,17 @@ class Scim(unittest.TestCase):
                 sender, person = self.sender(kind, name), self.log_in(name, "dba")
                 self.assertEqual(sender.must("GET", "/Users", filter='userName eq "f0e1d2"').body["totalResults"], 0)
                 user, other, group = sender.create(name), sender.create(f"{name}2"), sender.create_group("dba")
-                self.assertEqual(sender.send("POST", "/Users", sender.user(name.upper())).body["scimType"], "uniqueness")
+                self.assertEqual(
+                    sender.send("POST", "/Users", sender.user(name.upper())).body["scimType"], "uniqueness"
+                )
                 self.assertLess(sender.join(group, user, other, "somebody unknown").status, 300)
                 self.assertEqual(sender.at(self.cluster.scim_ports[2]).members(group), {user, other})
 
                 self.assertIs(sender.set_active(user, False).body["active"], False)
                 self.assertIn("is disabled", person.log_in("--issuer", "corp", code=None))
-                self.assertEqual((sender.members(group), sender.must("GET", "/Users").body["totalResults"]), ({user, other}, 2))
+                self.assertEqual(
+                    (sender.members(group), sender.must("GET", "/Users").body["totalResults"]), ({user, other}, 2)
+                )
                 self.assertIs(sender.set_active(user, True).body["active"], True)
                 person.log_in("--issuer", "corp")
                 person.lapse("list")
@@ -105,7 +114,11 @@ class Scim(unittest.TestCase):
     def test_a_disabled_persons_account_at_the_database_is_listed_as_standing_access(self):
         def left():
             self.proxy.send(signal.SIGHUP)
-            return [(each.account, each.detail) for each in self.cluster.call("auditor", "Standing", "ListFindings").findings if each.kind == "leaver"]
+            return [
+                (each.account, each.detail)
+                for each in self.cluster.call("auditor", "Standing", "ListFindings").findings
+                if each.kind == "leaver"
+            ]
 
         self.start_proxy()
         person = self.log_in("retired")
@@ -113,7 +126,10 @@ class Scim(unittest.TestCase):
         okta = self.sender(Okta, "standing")
         user = okta.create("retired")
         okta.set_active(user, False)
-        self.assertEqual(eventually("the leaver's account is found", left, pause_s=0.3), [("retired", "is the account of user:retired, who is disabled")])
+        self.assertEqual(
+            eventually("the leaver's account is found", left, pause_s=0.3),
+            [("retired", "is the account of user:retired, who is disabled")],
+        )
         okta.set_active(user, True)
         person.log_in("--issuer", "corp")  # The user counts as disabled until the next login.
         eventually("the account is no longer listed as a leaver's", lambda: not left(), pause_s=0.3)
@@ -121,7 +137,9 @@ class Scim(unittest.TestCase):
     def test_G7_a_watcher_has_a_lock_on_a_person_while_they_are_disabled(self):
         def is_locked(subscriber):
             subscriber.apply_until(self.cluster.call("operator", "Locks", "List").revision)
-            return "user:watched" in [lock.target for lock in subscriber.locks.values() if lock.kind == messages("objects").LOCK_SUBJECT]
+            return "user:watched" in [
+                lock.target for lock in subscriber.locks.values() if lock.kind == messages("objects").LOCK_SUBJECT
+            ]
 
         def subscribe():
             subscriber = Subscriber(self.cluster, "auditor", {"resource": "other/*"})
@@ -148,7 +166,12 @@ class Scim(unittest.TestCase):
             point.goodbye(not_ended=True)
             eventually("the point has disconnected", lambda: not point.reader.is_alive())
         response = okta.set_active(okta.create("exposed"), False)
-        self.assertEqual(eventually("the barrier is complete", lambda: (access := okta.receipts(response)["access"]) != "pending" and access), "not ended")
+        self.assertEqual(
+            eventually(
+                "the barrier is complete", lambda: (access := okta.receipts(response)["access"]) != "pending" and access
+            ),
+            "not ended",
+        )
         self.operator("barrier", "user:exposed", code=7)
         self.operator("lock", "subject", "user:exposed", "--reason", "test", code=7)
         self.operator("exposures", "resolve", "--point", "absent", "--reason", "checked")
@@ -170,42 +193,74 @@ class Scim(unittest.TestCase):
         leader.start()
         self.assertEqual(response.status, 200, response.body)
         self.assertEqual(self.leavers()["sub-dev2"], "LEAVER_DISABLED")
-        receipts = eventually("the proxy has confirmed", lambda: (got := entra.receipts(response))["access"] != "pending" and got)
+        receipts = eventually(
+            "the proxy has confirmed", lambda: (got := entra.receipts(response))["access"] != "pending" and got
+        )
         self.assertEqual([pid in self.server.backends("orders_read") for pid in (leaver.pid, stays.pid)], [False, True])
-        self.assertEqual((receipts["access"], receipts["grants"], [(each["point"], each["level"]) for each in receipts["receipts"]]),
-                         ("ended", 1, [("proxy", "ENFORCED")]))
+        self.assertEqual(
+            (receipts["access"], receipts["grants"], [(each["point"], each["level"]) for each in receipts["receipts"]]),
+            ("ended", 1, [("proxy", "ENFORCED")]),
+        )
         self.assertRegex(self.operator("barrier", "user:dev2"), r"proxy +ENFORCED")
         self.assertIn("is disabled", self.cluster.said("dev2", "list", code=2))
         entra.set_active(user, True)
         self.operator("scim", "enable", "corp", "sub-dev2")
-        self.assertNotEqual(self.proxy.psql("read", "select 1", person="dev2").returncode, 0, "the grant must stay revoked")
+        self.assertNotEqual(
+            self.proxy.psql("read", "select 1", person="dev2").returncode, 0, "the grant must stay revoked"
+        )
         self.cluster.wait_ready()
         self.cluster.assert_one_history()
 
     def test_leaving_a_group_ends_the_grant_that_came_by_it(self):
         okta, people = self.sender(Okta, "movers"), {name: self.log_in(name, "dba") for name in ("mover", "stayer")}
-        grants = {name: person.lapse("request", "--resource", "db/prod/items", "--action", "read", "--duration", "1h", "--reason", "a test", "--output", "id").strip()
-                  for name, person in people.items()}
+        grants = {
+            name: person.lapse(
+                "request",
+                "--resource",
+                "db/prod/items",
+                "--action",
+                "read",
+                "--duration",
+                "1h",
+                "--reason",
+                "a test",
+                "--output",
+                "id",
+            ).strip()
+            for name, person in people.items()
+        }
         for grant in grants.values():
             self.cluster.grants("oncall", "Approve", grant_id=grant)
         group, mover = okta.create_group("dba"), okta.create("mover")
         okta.join(group, mover, okta.create("stayer"))
         okta.leave(group, mover)
-        allowed = lambda name: self.cluster.grants("proxy1", "Check", subject=f"user:{name}", resource="db/prod/items", action="read").allowed  # noqa: E731
+        allowed = lambda name: self.cluster.grants(
+            "proxy1", "Check", subject=f"user:{name}", resource="db/prod/items", action="read"
+        ).allowed  # noqa: E731
         eventually("the grant has ended", lambda: not allowed("mover"))
         self.assertTrue(allowed("stayer"))
 
     def test_the_guide_steps_hold_a_mass_revocation_and_find_a_wrong_mapping(self):
         self.cluster.apply_issuer(self.issuer, issuer="company", person={"name": "preferred_username"})
-        commands = [shlex.split(command)[1:] for block in documents.blocks("docs/guides/lifecycle.md", "sh", "## Leavers") for command in documents.commands(block)]
+        commands = [
+            shlex.split(command)[1:]
+            for block in documents.blocks("docs/guides/lifecycle.md", "sh", "## Leavers")
+            for command in documents.commands(block)
+        ]
         add, check, leavers, receipts, limits, holds, show, confirm, enable, rotate, remove = commands
-        entra = Entra(self.cluster.scim_ports[0], self.operator(*add, node=self.cluster.nodes[0]).strip(), ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem"))
+        entra = Entra(
+            self.cluster.scim_ports[0],
+            self.operator(*add, node=self.cluster.nodes[0]).strip(),
+            ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem"),
+        )
         for name in "dev1", "dev2":
             self.operator("account", "remove", "company", f"sub-{name}")
         names = [f"clerk{i}" for i in range(1, 5)]
         for name in names:
             self.operator("account", "add", f"user:{name}", "company", f"sub-{name}", "--yes")
-        users = [entra.create(name, externalId=name) for name in names]  # By default, Entra sends mailNickname as the externalId.
+        users = [
+            entra.create(name, externalId=name) for name in names
+        ]  # By default, Entra sends mailNickname as the externalId.
         self.assertIn("objectId", self.cluster.lapse("operator", *check, code=5).stdout)
         for user, name in zip(users, names):
             entra.patch(f"/Users/{user}", {"op": "Replace", "path": "externalId", "value": f"sub-{name}"})
@@ -216,7 +271,9 @@ class Scim(unittest.TestCase):
         self.addCleanup(self.operator, *limits)
         responses = [entra.set_active(user, False) for user in users]
         self.assertEqual([(response.status, response.body["active"]) for response in responses], [(200, False)] * 4)
-        self.assertEqual([entra.receipts(response)["state"] for response in responses], ["disabled", "disabled", "held", "held"])
+        self.assertEqual(
+            [entra.receipts(response)["state"] for response in responses], ["disabled", "disabled", "held", "held"]
+        )
         self.assertIn("HELD", self.operator(*leavers))
         self.assertIn("leavers:directory", self.operator(*holds))
         self.assertIn("user:clerk4", self.operator(*show))
@@ -245,7 +302,13 @@ class Scim(unittest.TestCase):
         self.operator("lifecycle", "set", "--keep-leavers", "1s")
         self.addCleanup(self.operator, "lifecycle", "set", "--keep-leavers", "30d")
         okta.set_active(okta.create("retiree"), False)
-        eventually("the removal is recorded", lambda: "RETIRED" in self.cluster.lapse("operator", "audit", "query", "--subject", "user:retiree", "--type", "RETIRED", code=None).stdout)
+        eventually(
+            "the removal is recorded",
+            lambda: "RETIRED"
+            in self.cluster.lapse(
+                "operator", "audit", "query", "--subject", "user:retiree", "--type", "RETIRED", code=None
+            ).stdout,
+        )
         self.assertNotIn("user:retiree", self.operator("cluster", "roles", "list"))
 
     def test_the_last_operator_is_not_disabled_and_this_is_reported(self):
@@ -254,7 +317,11 @@ class Scim(unittest.TestCase):
         user = sender.create("operator")
         self.assertEqual(sender.receipts(sender.set_active(user, False))["state"], "last operator")
         self.assertIn("LAST OPERATOR", self.operator("scim", "leavers"))
-        eventually("the log and the metric report the last operator", lambda: node.metric("lapse_scim_last_operator_accounts") == 1 and "disabled the last operator" in node.log())
+        eventually(
+            "the log and the metric report the last operator",
+            lambda: node.metric("lapse_scim_last_operator_accounts") == 1
+            and "disabled the last operator" in node.log(),
+        )
         sender.set_active(user, True)
         self.assertNotIn("sub-operator", self.leavers())
 
@@ -264,19 +331,45 @@ class Scim(unittest.TestCase):
         def create(first):
             own = okta.at()
             return [own.create(f"many{i}") for i in range(first, n, 10)]
+
         with concurrent.futures.ThreadPoolExecutor(10) as pool:
             users = {user for some in pool.map(create, range(10)) for user in some}
         group = okta.create_group("everybody")
         unknown = [f"not one of ours, {i}" for i in range(30000)]
-        body = {"schemas": [GROUP], "displayName": "everybody", "members": [{"value": user} for user in [*unknown, *users]]}
+        body = {
+            "schemas": [GROUP],
+            "displayName": "everybody",
+            "members": [{"value": user} for user in [*unknown, *users]],
+        }
         self.assertEqual(len(okta.must("PUT", f"/Groups/{group}", body).body["members"]), n)
         pages = [okta.must("GET", "/Users", startIndex=first, count=100).body for first in range(1, n + 101, 100)]
-        self.assertEqual(({page["totalResults"] for page in pages}, sorted(user["id"] for page in pages for user in page["Resources"])), ({n}, sorted(users)))
-        for text, found in (('emails[type eq "work"].value eq "many7@mail.example"', 1), ('userName eq "MANY7@corp.example" and active eq true', 1),
-                            ("externalId eq sub-many7", 1), ('externalId eq "SUB-many7"', 0), ('userName sw "many"', n)):
+        self.assertEqual(
+            (
+                {page["totalResults"] for page in pages},
+                sorted(user["id"] for page in pages for user in page["Resources"]),
+            ),
+            ({n}, sorted(users)),
+        )
+        for text, found in (
+            ('emails[type eq "work"].value eq "many7@mail.example"', 1),
+            ('userName eq "MANY7@corp.example" and active eq true', 1),
+            ("externalId eq sub-many7", 1),
+            ('externalId eq "SUB-many7"', 0),
+            ('userName sw "many"', n),
+        ):
             self.assertEqual(okta.must("GET", "/Users", filter=text, count=0).body["totalResults"], found, text)
-        self.assertNotIn("members", okta.must("GET", "/Groups", filter='displayName eq "everybody"', excludedAttributes="members").body["Resources"][0])
-        self.assertEqual(okta.must("GET", "/Groups", filter=f'id eq "{group}" and members eq "{min(users)}"', attributes="id").body["totalResults"], 1)
+        self.assertNotIn(
+            "members",
+            okta.must("GET", "/Groups", filter='displayName eq "everybody"', excludedAttributes="members").body[
+                "Resources"
+            ][0],
+        )
+        self.assertEqual(
+            okta.must("GET", "/Groups", filter=f'id eq "{group}" and members eq "{min(users)}"', attributes="id").body[
+                "totalResults"
+            ],
+            1,
+        )
         self.assertEqual(okta.send("GET", "/Users", filter="userName is 7").body["scimType"], "invalidFilter")
         for i in range(8192 // n + 1):  # A node produces only one response with more than 8192 group members at a time.
             okta.create_group(f"copy{i}", members=sorted(users))
@@ -290,18 +383,38 @@ class Scim(unittest.TestCase):
         user = one.create("private")
         response = one.set_active(user, False)
         self.assertEqual([two.send(method, f"/Users/{user}").status for method in ("GET", "DELETE")], [404, 404])
-        self.assertEqual((two.must("GET", "/Users").body["Resources"], two.send("GET", "/Receipts", externalId="sub-private").status), ([], 404))
+        self.assertEqual(
+            (
+                two.must("GET", "/Users").body["Resources"],
+                two.send("GET", "/Receipts", externalId="sub-private").status,
+            ),
+            ([], 404),
+        )
         self.assertEqual(one.receipts(response)["access"], "no account")
-        self.assertEqual([one.send(*request).status for request in (("POST", "/Users", "{"), ("PUT", "/Users"), ("POST", "/Bulk"), ("GET", "/Nothing"))], [400, 405, 501, 404])
+        self.assertEqual(
+            [
+                one.send(*request).status
+                for request in (("POST", "/Users", "{"), ("PUT", "/Users"), ("POST", "/Bulk"), ("GET", "/Nothing"))
+            ],
+            [400, 405, 501, 404],
+        )
         self.assertTrue(one.must("GET", "/ServiceProviderConfig").body["patch"]["supported"])
-        self.assertEqual([each["endpoint"] for each in one.must("GET", "/ResourceTypes").body["Resources"]], ["/Users", "/Groups"])
+        self.assertEqual(
+            [each["endpoint"] for each in one.must("GET", "/ResourceTypes").body["Resources"]], ["/Users", "/Groups"]
+        )
 
         def announce(sender, length=1000):
             """Starts a request whose body never arrives."""
             connection = sender.connect()
             self.addCleanup(connection.close)
-            connection.request("POST", "/scim/v2/Groups", None, {"Authorization": sender.authorization(), "Content-Length": str(length)})
+            connection.request(
+                "POST",
+                "/scim/v2/Groups",
+                None,
+                {"Authorization": sender.authorization(), "Content-Length": str(length)},
+            )
             return connection
+
         self.assertEqual(announce(one.at(token="guessed")).getresponse().status, 401)
         self.assertEqual(announce(one, 1 << 30).getresponse().status, 413)
         self.assertGreater(node.metric("lapse_scim_unauthenticated_requests_total"), 0)
@@ -309,6 +422,7 @@ class Scim(unittest.TestCase):
         def is_full():
             announce(one)
             return one.at().send("GET", "/Schemas").status == 429
+
         eventually("a greedy SCIM client has used all its slots", is_full, pause_s=0)
         for _ in range(400):
             self.enterContext(socket.create_connection(("127.0.0.1", two.port), source_address=("127.0.0.2", 0)))
@@ -319,33 +433,60 @@ class Scim(unittest.TestCase):
     def test_no_user_supplied_attribute_prevents_disabling(self):
         sender = self.sender(Authentik, "tricks")
         sender.create("taken")
-        tricks = {"namesake": {"userName": "TAKEN@corp.example"}, "long": {"userName": "x" * 300}, "tab": {"userName": "a\tb"}, "nameless": {"userName": ""},
-                  "nul": {"displayName": "a\0b"}, "half": {"displayName": "\ud83d"}, "latin": {"displayName": "LATIN"}, "huge": {"displayName": "x" * 2_000_000},
-                  "number": {"employeeNumber": 10**30}}
+        tricks = {
+            "namesake": {"userName": "TAKEN@corp.example"},
+            "long": {"userName": "x" * 300},
+            "tab": {"userName": "a\tb"},
+            "nameless": {"userName": ""},
+            "nul": {"displayName": "a\0b"},
+            "half": {"displayName": "\ud83d"},
+            "latin": {"displayName": "LATIN"},
+            "huge": {"displayName": "x" * 2_000_000},
+            "number": {"employeeNumber": 10**30},
+        }
         for name, trick in tricks.items():
             with self.subTest(name):
                 user = sender.create(name)
-                body = json.dumps(sender.user(name) | trick | {"active": False}).replace("LATIN", "\xe9")  # The body is sent in Latin-1.
+                body = json.dumps(sender.user(name) | trick | {"active": False}).replace(
+                    "LATIN", "\xe9"
+                )  # The body is sent in Latin-1.
                 self.assertIs(sender.must("PUT", f"/Users/{user}", body).body["active"], False)
                 self.assertEqual(sender.must("GET", "/Receipts", externalId=f"sub-{name}").body["state"], "disabled")
         user = sender.create("patched")
-        nonsense, disable = {"op": "replace", "path": "emails[", "value": "x"}, {"op": "replace", "path": "active", "value": False}
+        nonsense, disable = {"op": "replace", "path": "emails[", "value": "x"}, {
+            "op": "replace",
+            "path": "active",
+            "value": False,
+        }
         self.assertEqual(sender.patch(f"/Users/{user}", nonsense).status, 400)
         self.assertIs(sender.patch(f"/Users/{user}", nonsense, disable).body.get("active"), False)
-        self.assertEqual(sender.patch(f"/Users/{user}", nonsense, disable).status, 200, "the request must be idempotent")
-        self.assertEqual(sender.patch(f"/Users/{user}", disable | {"value": True}, nonsense).status, 400, "only a completely valid request may enable a user")
-        self.assertEqual(sender.send("POST", "/Users", sender.user("other") | {"externalId": "sub-patched\0"}).status, 400)
+        self.assertEqual(
+            sender.patch(f"/Users/{user}", nonsense, disable).status, 200, "the request must be idempotent"
+        )
+        self.assertEqual(
+            sender.patch(f"/Users/{user}", disable | {"value": True}, nonsense).status,
+            400,
+            "only a completely valid request may enable a user",
+        )
+        self.assertEqual(
+            sender.send("POST", "/Users", sender.user("other") | {"externalId": "sub-patched\0"}).status, 400
+        )
 
     def test_a_stolen_token_cannot_fill_memory_or_keep_connection_slots_after_a_rotation(self):
         thief, node = self.sender(Entra, "stolen"), self.cluster.nodes[0]
-        self.assertEqual(thief.send("POST", "/Groups", '{"displayName":"wide","x":[' + "{}," * 2_700_000 + "{}]}").status, 413)
+        self.assertEqual(
+            thief.send("POST", "/Groups", '{"displayName":"wide","x":[' + "{}," * 2_700_000 + "{}]}").status, 413
+        )
         self.assertEqual(thief.send("POST", "/Groups", '{"x":' + "[" * 100_000).status, 400)
 
         def is_full():
             connection = thief.connect()
             self.addCleanup(connection.close)
-            connection.request("POST", "/scim/v2/Users", None, {"Authorization": thief.authorization(), "Content-Length": "1000"})
+            connection.request(
+                "POST", "/scim/v2/Users", None, {"Authorization": thief.authorization(), "Content-Length": "1000"}
+            )
             return thief.at().send("GET", "/Schemas").status == 429
+
         eventually("the stolen token has used all slots", is_full, pause_s=0)
         entra = thief.at(token=self.operator("scim", "rotate", "stolen", "--now", node=node).strip())
         self.assertEqual(entra.send("POST", "/Users", entra.user("after")).status, 201)
@@ -356,7 +497,11 @@ class Scim(unittest.TestCase):
 
         def threads():
             with contextlib.suppress(OSError):
-                return sum(each.read_text() == "scim request\n" for each in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/comm"))
+                return sum(
+                    each.read_text() == "scim request\n"
+                    for each in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/comm")
+                )
+
         with concurrent.futures.ThreadPoolExecutor(8) as pool, contextlib.ExitStack() as paused:
             for other in others:
                 other.pause()
@@ -374,6 +519,7 @@ class Scim(unittest.TestCase):
             with contextlib.closing(okta.connect()) as connection:
                 connection.connect()
                 return connection.sock.getpeercert()["serialNumber"]
+
         before = shown()
         self.cluster.pki.issue("renewed", f"lapse/node/{node.id}", (node.host, "localhost"))
         for new, old in zip(self.cluster.pki.files("renewed")[:2], self.cluster.pki.files(f"node{node.id}")):

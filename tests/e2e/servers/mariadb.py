@@ -9,11 +9,20 @@ import sys
 import harness
 from postgres import copy_fresh, private_directory, unprivileged
 
-SETTINGS = ["--skip-networking", "--innodb-buffer-pool-size=16M", "--innodb-log-file-size=4M", "--innodb-flush-log-at-trx-commit=0", "--skip-log-bin"]
+SETTINGS = [
+    "--skip-networking",
+    "--innodb-buffer-pool-size=16M",
+    "--innodb-log-file-size=4M",
+    "--innodb-flush-log-at-trx-commit=0",
+    "--skip-log-bin",
+]
 
 
 def is_installed():
-    return all(shutil.which(program, path=os.environ["PATH"] + ":/usr/sbin") for program in ("mariadbd", "mariadb-install-db", "mariadb"))
+    return all(
+        shutil.which(program, path=os.environ["PATH"] + ":/usr/sbin")
+        for program in ("mariadbd", "mariadb-install-db", "mariadb")
+    )
 
 
 class Mariadb:
@@ -31,14 +40,29 @@ class Mariadb:
             raise
 
     def _make_data(self, directory):
-        harness.run("mariadb-install-db", "--no-defaults", f"--datadir={directory}", f"--tmpdir={self.dir}", "--auth-root-authentication-method=normal",
-                    "--skip-test-db", *SETTINGS[1:3], cwd=self.dir, **self.user)
+        harness.run(
+            "mariadb-install-db",
+            "--no-defaults",
+            f"--datadir={directory}",
+            f"--tmpdir={self.dir}",
+            "--auth-root-authentication-method=normal",
+            "--skip-test-db",
+            *SETTINGS[1:3],
+            cwd=self.dir,
+            **self.user,
+        )
 
     def __enter__(self):
         try:
             with open(self.log_path, "ab") as log:
-                self.process = subprocess.Popen(["/usr/sbin/mariadbd", "--no-defaults", *self.places, f"--socket={self.socket}", *self.settings],
-                                                stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.dir, **self.user)
+                self.process = subprocess.Popen(
+                    ["/usr/sbin/mariadbd", "--no-defaults", *self.places, f"--socket={self.socket}", *self.settings],
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    cwd=self.dir,
+                    **self.user,
+                )
             harness.eventually("MariaDB responds", self._answers)
             return self
         except BaseException:
@@ -63,7 +87,16 @@ class Mariadb:
         shutil.rmtree(self.dir, ignore_errors=True)
 
     def client(self, user, sql, *options):
-        return ["mariadb", "--no-defaults", f"--socket={self.socket}", f"--user={user}", "--skip-column-names", "--batch", *options, f"--execute={sql}"]
+        return [
+            "mariadb",
+            "--no-defaults",
+            f"--socket={self.socket}",
+            f"--user={user}",
+            "--skip-column-names",
+            "--batch",
+            *options,
+            f"--execute={sql}",
+        ]
 
     def query(self, user, sql, *options):
         """Runs the SQL as this user, and returns the finished process."""
@@ -77,7 +110,13 @@ class Mariadb:
 
     def begin(self, user, sql):
         """Starts a client that runs the SQL in the background, and returns its process."""
-        return subprocess.Popen(self.client(user, sql), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        return subprocess.Popen(
+            self.client(user, sql),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
 
     def connections(self, user):
         return self.sql(f"SELECT COUNT(*) FROM information_schema.processlist WHERE user = '{user}'")

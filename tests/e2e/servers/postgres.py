@@ -26,8 +26,14 @@ SUPERUSER = "postgres"
 # By default the server trusts every client. A test that depends on authentication passes its own `hba`.
 TRUST = "local all all trust\nhost all all 127.0.0.1/32 trust\n"
 SETTINGS = {
-    "fsync": "off", "synchronous_commit": "off", "full_page_writes": "off", "shared_buffers": "16MB", "max_connections": 200,
-    "autovacuum": "off", "log_min_duration_statement": -1, "log_connections": "on",
+    "fsync": "off",
+    "synchronous_commit": "off",
+    "full_page_writes": "off",
+    "shared_buffers": "16MB",
+    "max_connections": 200,
+    "autovacuum": "off",
+    "log_min_duration_statement": -1,
+    "log_connections": "on",
 }
 
 
@@ -66,6 +72,7 @@ def private_directory(prefix, user):
 
 def copy_fresh(name, user, make, where):
     """Copies a new server's data to `where`. `make(directory)` creates the data once for all tests."""
+
     def make_as_user(made):
         directory = private_directory(name, user)
         try:
@@ -73,6 +80,7 @@ def copy_fresh(name, user, make, where):
             harness.run("cp", "-a", directory / "data", made)
         finally:
             shutil.rmtree(directory)
+
     harness.run("cp", "-a", harness.made_once(f"{name}-{user.get('user', 'own')}", make_as_user) / "data", where)
 
 
@@ -83,8 +91,18 @@ class Session:
         self.open("psql", "-XAtq", server.conninfo(user, database))
 
     def open(self, *command, **how):
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, bufsize=1, **how)
-        self.pid = int(self.ask("SELECT pg_backend_pid()").splitlines()[-1])  # The command that starts psql may have printed other lines first.
+        self.process = subprocess.Popen(
+            command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            bufsize=1,
+            **how,
+        )
+        self.pid = int(
+            self.ask("SELECT pg_backend_pid()").splitlines()[-1]
+        )  # The command that starts psql may have printed other lines first.
 
     def send(self, sql):
         """Sends the SQL without waiting for its result."""
@@ -103,12 +121,14 @@ class Session:
 
     def wait_ended(self):
         """Waits until the server has terminated the session, and returns psql's last output."""
+
         def has_ended():
             try:
                 self.send("SELECT 1")  # An idle psql does not notice a closed connection.
             except OSError:
                 pass
             return self.process.poll() is not None
+
         harness.eventually(f"session {self.pid} ends", has_ended)
         return self.process.stdout.read()
 
@@ -136,15 +156,37 @@ class Postgres:
         self.process = None
         try:
             self._make_data()
-            self.configure({**SETTINGS, "port": self.port, "listen_addresses": "127.0.0.1", "unix_socket_directories": self.dir, **(settings or {})})
+            self.configure(
+                {
+                    **SETTINGS,
+                    "port": self.port,
+                    "listen_addresses": "127.0.0.1",
+                    "unix_socket_directories": self.dir,
+                    **(settings or {}),
+                }
+            )
             self.set_hba(hba)
         except BaseException:
             shutil.rmtree(self.dir, ignore_errors=True)
             raise
 
     def _make_data(self):
-        copy_fresh(f"postgres-{major_version()}", unprivileged(), lambda directory: self._run(
-            "initdb", "--no-sync", "--auth=trust", "--encoding=UTF8", "--locale=C", "--username", SUPERUSER, "--pgdata", directory), self.data)
+        copy_fresh(
+            f"postgres-{major_version()}",
+            unprivileged(),
+            lambda directory: self._run(
+                "initdb",
+                "--no-sync",
+                "--auth=trust",
+                "--encoding=UTF8",
+                "--locale=C",
+                "--username",
+                SUPERUSER,
+                "--pgdata",
+                directory,
+            ),
+            self.data,
+        )
 
     def _run(self, program, *args):
         return harness.run(self.programs / program, *args, cwd=self.dir, **unprivileged())
@@ -164,8 +206,14 @@ class Postgres:
     def start(self):
         assert self.process is None
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen([self.programs / "postgres", "-D", self.data], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            cwd=self.dir, **unprivileged())
+            self.process = subprocess.Popen(
+                [self.programs / "postgres", "-D", self.data],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                cwd=self.dir,
+                **unprivileged(),
+            )
         harness.eventually("PostgreSQL responds", self._answers)
         return self
 
@@ -236,14 +284,27 @@ class Standby(Postgres):
         super().__init__(**more)
 
     def _make_data(self):
-        self._run("pg_basebackup", "--no-sync", "--checkpoint=fast", "--write-recovery-conf", "--dbname", self.primary.conninfo(host="127.0.0.1"),
-                  "--pgdata", self.data)
+        self._run(
+            "pg_basebackup",
+            "--no-sync",
+            "--checkpoint=fast",
+            "--write-recovery-conf",
+            "--dbname",
+            self.primary.conninfo(host="127.0.0.1"),
+            "--pgdata",
+            self.data,
+        )
 
     def __enter__(self):
         super().__enter__()
         # The standby accepts queries before it has connected to its primary.
-        harness.eventually("the standby is streaming", lambda: self.sql("SELECT status FROM pg_stat_wal_receiver") == "streaming")
-        harness.eventually("the primary lists the standby", lambda: self.primary.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"))
+        harness.eventually(
+            "the standby is streaming", lambda: self.sql("SELECT status FROM pg_stat_wal_receiver") == "streaming"
+        )
+        harness.eventually(
+            "the primary lists the standby",
+            lambda: self.primary.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"),
+        )
         return self
 
     def promote(self):

@@ -56,7 +56,9 @@ REFUSED = [
 
 class Probe:
     def __init__(self):
-        self.process = subprocess.Popen([PROBE], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, encoding="utf-8")
+        self.process = subprocess.Popen(
+            [PROBE], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, encoding="utf-8"
+        )
 
     def ask(self, direction, name, argument):
         self.process.stdin.write(f"{direction} {name} {argument}\n")
@@ -75,7 +77,9 @@ def value_of(field, chance, depth):
         return chance.choice(STRINGS)
     if field.type == field.TYPE_BYTES:
         return chance.randbytes(chance.choice([0, 1, 2, 3, 32]))
-    return chance.choice(NUMBERS[{field.TYPE_INT64: "int64", field.TYPE_UINT64: "uint64", field.TYPE_UINT32: "uint32"}[field.type]])
+    return chance.choice(
+        NUMBERS[{field.TYPE_INT64: "int64", field.TYPE_UINT64: "uint64", field.TYPE_UINT32: "uint32"}[field.type]]
+    )
 
 
 def fill(message, chance, depth=0):
@@ -111,7 +115,12 @@ def check(probe, message):
 def main():
     faults, checked, chance = [], 0, random.Random(1)
     with tempfile.TemporaryDirectory() as out:
-        assert protoc.main(["protoc", f"-I{ROOT / 'proto'}", f"--python_out={out}", *[f"lapse/v1/{file}.proto" for file in FILES]]) == 0
+        assert (
+            protoc.main(
+                ["protoc", f"-I{ROOT / 'proto'}", f"--python_out={out}", *[f"lapse/v1/{file}.proto" for file in FILES]]
+            )
+            == 0
+        )
         sys.path.insert(0, out)
         probe = Probe()
         for file in FILES:

@@ -14,7 +14,16 @@ from grpc_tools import protoc
 
 ROOT = pathlib.Path(sys.argv[1])
 MAKE_CORPUS = sys.argv[2]
-FILES = ["lapse/disk/v1/command", "lapse/disk/v1/entry", "lapse/disk/v1/snapshot", "lapse/disk/v1/log", "lapse/peer/v1/peer", "lapse/peer/v1/lease", "lapse/v1/objects", "lapse/v1/grant"]
+FILES = [
+    "lapse/disk/v1/command",
+    "lapse/disk/v1/entry",
+    "lapse/disk/v1/snapshot",
+    "lapse/disk/v1/log",
+    "lapse/peer/v1/peer",
+    "lapse/peer/v1/lease",
+    "lapse/v1/objects",
+    "lapse/v1/grant",
+]
 
 
 def generated(file, name, out):
@@ -46,7 +55,9 @@ def main():
     faults, checked = [], 0
     with tempfile.TemporaryDirectory() as temporary:
         out = pathlib.Path(temporary)
-        assert protoc.main(["protoc", f"-I{ROOT / 'proto'}", f"--python_out={out}", *[f"{f}.proto" for f in FILES]]) == 0
+        assert (
+            protoc.main(["protoc", f"-I{ROOT / 'proto'}", f"--python_out={out}", *[f"{f}.proto" for f in FILES]]) == 0
+        )
         sys.path.insert(0, str(out))
         corpus = out / "corpus"
         subprocess.run([MAKE_CORPUS, corpus], check=True, stdout=subprocess.DEVNULL)

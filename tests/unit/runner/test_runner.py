@@ -16,8 +16,15 @@ def run(pattern, *options):
     env = {name: value for name, value in os.environ.items() if not name.endswith("SAN_OPTIONS")}
     if "detect_leaks=0" in os.environ.get("ASAN_OPTIONS", ""):
         env["ASAN_OPTIONS"] = "detect_leaks=0"
-    return subprocess.run([PROGRAM, "--filter", pattern, *options], env=env, text=True, timeout=120, check=False,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    return subprocess.run(
+        [PROGRAM, "--filter", pattern, *options],
+        env=env,
+        text=True,
+        timeout=120,
+        check=False,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    )
 
 
 class Case(unittest.TestCase):

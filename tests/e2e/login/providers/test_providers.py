@@ -66,8 +66,17 @@ class Scenario(unittest.TestCase):
     def start_proxy(self):
         certificate, key, ca_file = self.cluster.pki.files("proxy1")
         file = self.dir / "proxy.conf"
-        file.write_text(SETTINGS.format(endpoint=self.cluster.nodes[0].endpoint, certificate=certificate, key=key, authorities=ca_file,
-                                        port=free_ports(1)[0], resource=RESOURCE, socket=self.server.socket))
+        file.write_text(
+            SETTINGS.format(
+                endpoint=self.cluster.nodes[0].endpoint,
+                certificate=certificate,
+                key=key,
+                authorities=ca_file,
+                port=free_ports(1)[0],
+                resource=RESOURCE,
+                socket=self.server.socket,
+            )
+        )
         proxy = Process("proxy", self.dir, LAPSE, "proxy", "--config", file).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         eventually("the proxy is registered", lambda: "orders" in self.cluster.said("operator", "points"))
@@ -78,7 +87,19 @@ class Scenario(unittest.TestCase):
         return "--with-certificate", "--cert", certificate, "--key", key
 
     def request(self, desk):
-        return desk.lapse("request", "--resource", RESOURCE, "--action", "read", "--duration", "1h", "--reason", "order 4711 hangs", "--output", "id").strip()
+        return desk.lapse(
+            "request",
+            "--resource",
+            RESOURCE,
+            "--action",
+            "read",
+            "--duration",
+            "1h",
+            "--reason",
+            "order 4711 hangs",
+            "--output",
+            "id",
+        ).strip()
 
     def groups(self, desk):
         """Returns the user's groups as the cluster records them. Any command renews a certificate that has passed half of its lifetime."""
@@ -119,6 +140,7 @@ class Scenario(unittest.TestCase):
             desk.lapse("whoami")
             seen.add(file.read_text())
             return len(seen) == 4
+
         eventually("the certificate is renewed three times", renewed, pause_s=0.5)
         self.assertEqual(session.ask("SELECT current_user"), "orders_read")
 
