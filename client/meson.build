@@ -17,7 +17,7 @@ subdir('console')
 
 # The installed libraries. The shared one exports only the symbols in lapse.map. The static one includes the internal libraries that it uses.
 client_map = meson.current_source_dir() / 'lib/lapse.map'
-liblapse = shared_library('lapse', soversion: '4', version: meson.project_version(),
+liblapse = shared_library('lapse', soversion: '4', version: meson.project_version().split('~')[0],
   link_whole: client_lib,
   # The thread of a DNS lookup may outlive its client, so dlclose must not unmap the code.
   link_args: ['-Wl,--version-script=' + client_map, '-Wl,-z,nodelete'],
