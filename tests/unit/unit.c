@@ -80,6 +80,31 @@ bool unit_same_text(const char *a, const char *b)
     return false;
 }
 
+bool unit_same_bytes(const void *a, const void *b, size_t size)
+{
+    const uint8_t *left = a, *right = b;
+    if (memcmp(a, b, size) == 0)
+        return true;
+    size_t i = 0;
+    while (left[i] == right[i])
+        i++;
+    fprintf(stderr, "  offset %zu of %zu bytes differs (left: 0x%02x, right: 0x%02x)\n", i, size, left[i], right[i]);
+    return false;
+}
+
+const char *unit_describe_comparison(const char *comparison, const char *conversion, ...)
+{
+    static _Thread_local char description[2048];
+    char format[64], values[128];
+    va_list arguments;
+    (void)snprintf(format, sizeof format, "left: %s, right: %s", conversion, conversion);
+    va_start(arguments, conversion);
+    (void)vsnprintf(values, sizeof values, format, arguments);
+    va_end(arguments);
+    (void)snprintf(description, sizeof description, "%.1900s (%s)", comparison, values);
+    return description;
+}
+
 /* ---- In the runner ---- */
 
 static size_t n_run, n_torn_down, n_skipped, n_exited_early;

@@ -79,6 +79,32 @@ Test(expectation, in_child)
     expect_eq(waitpid(child, NULL, 0), child);
 }
 
+Test(values, of_signed_integers)
+{
+    int calls = -3;
+    expect_gt(++calls, ++calls);
+}
+
+Test(values, of_unsigned_integers)
+{
+    expect_leq(UINT64_MAX, 42);
+}
+
+Test(values, of_fractions)
+{
+    expect_geq(0.5, 1);
+}
+
+Test(values, of_pointers)
+{
+    expect_eq((const char *)16, NULL);
+}
+
+Test(values, of_arrays)
+{
+    expect_arr_eq("abc", "abd", 3);
+}
+
 Test(exits, in_body)
 {
     exit_successfully();

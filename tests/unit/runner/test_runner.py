@@ -50,7 +50,14 @@ class Runner(Case):
 
     def test_a_failed_expectation_fails_wherever_it_is(self):
         for where in "body", "init", "fini", "thread", "child":
-            self.expect(f"expectation/in_{where}", 1, r"(?s)planted_faults.c:\d+: .*1 \+ 1 == 3: planted failure")
+            self.expect(f"expectation/in_{where}", 1, r"(?s)planted_faults.c:\d+: .*1 \+ 1 == 3 .*: planted failure")
+
+    def test_a_failed_comparison_prints_both_values(self):
+        self.expect("values/of_signed_integers", 1, r"\+\+calls > \+\+calls \(left: -2, right: -1\)")
+        self.expect("values/of_unsigned_integers", 1, r"UINT64_MAX <= 42 \(left: 18446744073709551615, right: 42\)")
+        self.expect("values/of_fractions", 1, r"\(left: 0.5, right: 1\)")
+        self.expect("values/of_pointers", 1, r"\(left: 0x10, right: \(nil\)\)")
+        self.expect("values/of_arrays", 1, r"offset 2 of 3 bytes differs \(left: 0x63, right: 0x64\)")
 
     def test_an_unexpected_exit_fails(self):
         self.expect("exits/in_body", 1, "exited before the end")
