@@ -10,10 +10,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -277,10 +277,10 @@ static uint32_t reserve_port_block(void)
 {
     for (uint32_t i = 0; i < PORT_BLOCKS; i++) {
         uint32_t first = PORT_FIRST + ((uint32_t)getpid() + i) % PORT_BLOCKS * PORTS_BLOCK;
-        char path[64];
-        snprintf(path, sizeof path, "/tmp/lapse-e2e-ports-%u.lock", first);
-        int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-        if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0)
+        struct sockaddr_un name = {.sun_family = AF_UNIX}; /* An abstract socket, as in tests/e2e/harness.py. */
+        int length = snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "lapse-ports-%u", first);
+        int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        if (fd >= 0 && bind(fd, (struct sockaddr *)&name, offsetof(struct sockaddr_un, sun_path) + 1 + length) == 0)
             return first;
         if (fd >= 0)
             close(fd);

@@ -91,7 +91,7 @@ class AtTheResource(Planted):
         access = self.visit.grant(point)
         with run.faults.kill(point), mock.patch.object(harness, "WAIT_TIMEOUT_S", 1), self.assertRaises(Aborted):
             run.join([run.spawn(self.visit.connect, access)])
-        self.assert_reported(oracles.RECOVERY, "never happened")
+        self.assert_reported(oracles.RECOVERY, "timed out after 1 s")
 
     def test_a_crash(self):
         point = deployment.agents[1]

@@ -1,12 +1,12 @@
 """Runs real `lapsed` processes on loopback, and calls them with a third-party gRPC client (Debian's grpcio).
 
-A Cluster uses one temporary directory, with keys under pki/ and a data directory, configuration and log for each node. This module starts every
-process and terminates it by its pid. `with Cluster() as cluster:` cleans up completely, even after a failure. Timeouts are long enough for a
-busy machine: `eventually` fails only after several minutes."""
+A Cluster uses one temporary directory, with keys under pki/ and a data directory, configuration and log for each node.
+This module starts every process and terminates it by its pid. `with Cluster() as cluster:` cleans up completely, even
+after a failure. Timeouts are long enough for a busy machine: `eventually` fails only after 180 s, or after
+LAPSE_WAIT_TIMEOUT_S."""
 
 import atexit
 import contextlib
-import fcntl
 import functools
 import glob
 import hashlib
@@ -25,8 +25,8 @@ import unittest
 import urllib.request
 import uuid
 
-# Must be set before grpc is imported. Tests start processes while calls are in flight, and grpcio's fork support can then block its connections
-# forever.
+# Must be set before grpc is imported. Tests start processes while calls are in flight, and grpcio's fork support can
+# then block its connections forever.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 
 import grpc
@@ -36,16 +36,22 @@ BUILD = pathlib.Path(os.environ.get("LAPSE_BUILD", ROOT / "build"))
 LAPSED = BUILD / "node" / "lapsed"
 LAPSE = BUILD / "client" / "lapse"
 DOMAIN = "example.org"
-# The LD_PRELOAD value that simulates a wrong clock, or None if faketime is not installed. It preloads libc's malloc, because lapsed's allocator reads
-# the clock before faketime is initialised. Do not use the `faketime` command, which fails if a killed process with the same PID left its semaphore.
+# The LD_PRELOAD value that simulates a wrong clock, or None if faketime is not installed. It preloads libc's malloc,
+# because lapsed's allocator reads the clock before faketime is initialised. Do not use the `faketime` command, which
+# fails if a killed process with the same PID left its semaphore.
 FAKETIME = next((f"{path}:libc.so.6" for path in glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")), None)
-# Without this option, clang's address sanitizer reads the clock inside malloc. faketime then calls malloc again, and the program hangs at startup.
+# Without this option, clang's address sanitizer reads the clock inside malloc. faketime then calls malloc again, and
+# the program hangs at startup.
 os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":allocator_release_to_os_interval_ms=-1"
-# A shell starts a background job with SIGINT ignored. The programs under test would inherit that, and some tests interrupt them.
+# A shell starts a background job with SIGINT ignored. The programs under test would inherit that, and some tests
+# interrupt them.
 signal.signal(signal.SIGINT, signal.default_int_handler)
-WAIT_TIMEOUT_S = 180
-# `scripts/test --all` sets LAPSE_LONG. The value "1" runs every case with enough rounds to expose rare faults. "cases" runs every case with the
-# usual number of rounds.
+WAIT_TIMEOUT_S = os.environ.get("LAPSE_WAIT_TIMEOUT_S") or "180"
+if not WAIT_TIMEOUT_S.isdecimal() or int(WAIT_TIMEOUT_S) == 0:
+    sys.exit(f'LAPSE_WAIT_TIMEOUT_S is "{WAIT_TIMEOUT_S}", which is invalid; set it to a positive number of seconds')
+WAIT_TIMEOUT_S = int(WAIT_TIMEOUT_S)
+# `scripts/test --all` sets LAPSE_LONG. The value "1" runs every case with enough rounds to expose rare faults. "cases"
+# runs every case with the usual number of rounds.
 IS_LONG = os.environ.get("LAPSE_LONG") in ("1", "cases")
 
 USERS = {
@@ -82,14 +88,14 @@ def rounds(short, long):
 
 
 def long_run_only(test):
-    """Decorates a case that only scripts/test --all runs. Other runs omit the case instead of skipping it, because skips are reserved for missing
-    prerequisites."""
+    """Decorates a case that only scripts/test --all runs. Other runs omit the case instead of skipping it, because
+    skips are reserved for missing prerequisites."""
     return test if IS_LONG else None
 
 
 def short_run_has(*names):
-    """Decorates a class that repeats another class's cases in a second setup. A normal run includes only the cases in `names`, and scripts/test
-    --all includes all cases."""
+    """Decorates a class that repeats another class's cases in a second setup. A normal run includes only the cases in
+    `names`, and scripts/test --all includes all cases."""
 
     def choose(cls):
         assert all(hasattr(cls, name) for name in names)
@@ -102,7 +108,8 @@ def short_run_has(*names):
 
 
 def load_tests(loader, tests, pattern):
-    """The hook by which unittest selects the cases of a module. With LAPSE_PART=2/3, it selects every third case, starting at the second.
+    """The hook by which unittest selects the cases of a module. With LAPSE_PART=2/3, it selects every third case,
+    starting at the second.
 
     This lets meson run the parts of a long file in parallel, with each case in exactly one part."""
 
@@ -122,8 +129,8 @@ def is_sanitized():
 def eventually(what, attempt, pause_s=0.02):
     """Calls `attempt` until it returns a true value, and returns that value.
 
-    To leave CPU time for the processes under test, each pause lasts at least as long as the preceding attempt, and pauses grow during a long
-    wait. Raises AssertionError after WAIT_TIMEOUT_S."""
+    To leave CPU time for the processes under test, each pause lasts at least as long as the preceding attempt, and
+    pauses grow during a long wait. Raises AssertionError after WAIT_TIMEOUT_S."""
     first = time.monotonic()
     while True:
         begun = time.monotonic()
@@ -131,12 +138,13 @@ def eventually(what, attempt, pause_s=0.02):
         if value:
             return value
         if time.monotonic() > first + WAIT_TIMEOUT_S:
-            raise AssertionError(f"never happened: {what}")
+            raise AssertionError(f"timed out after {WAIT_TIMEOUT_S} s (LAPSE_WAIT_TIMEOUT_S) waiting for: {what}")
         time.sleep(max(pause_s, time.monotonic() - begun, min((begun - first) / 10, 10 * pause_s)))
 
 
 def assert_conventional(test, page):
-    """Asserts that the metrics follow the naming conventions of Prometheus. Call it last, because it skips the test if promtool is missing."""
+    """Asserts that the metrics follow the naming conventions of Prometheus. Call it last, because it skips the test if
+    promtool is missing."""
     test.assertIn("process_cpu_seconds_total", page)
     if shutil.which("promtool") is None:
         test.skipTest("there is no promtool: install prometheus")
@@ -147,17 +155,18 @@ def assert_conventional(test, page):
 
 
 PORTS_FIRST, PORTS_LAST, PORTS_BLOCK = 20000, 32000, 100
-_ports = None  # The lock file, the first port of this process's block, and the number of ports tried.
+_ports = None  # The reserving socket, the first port of this process's block, and the number of ports tried.
 
 
 def _lock_block():
-    """Reserves a block of ports for this process. Other tests and benchmarks (bench/harness/process.c) on this machine reserve other blocks."""
+    """Reserves a block of ports for this process. Other tests and benchmarks (bench/harness/process.c) on this machine
+    reserve other blocks."""
     blocks = range(PORTS_FIRST, PORTS_LAST, PORTS_BLOCK)
-    # Choose at random, because a container with a separate /tmp may share this network.
     for first in random.sample(blocks, len(blocks)):
-        lock = open(f"/tmp/lapse-e2e-ports-{first}.lock", "w")
+        # Like a port, an abstract socket belongs to the network namespace, and has no owner once it is closed.
+        lock = socket.socket(socket.AF_UNIX)
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock.bind(f"\0lapse-ports-{first}")
             return lock, first, 0
         except OSError:
             lock.close()
@@ -175,7 +184,8 @@ def _is_free(port):
 
 
 def free_ports(n):
-    """Returns `n` free ports below the ephemeral range, so that no outgoing connection can occupy a node's port while the node restarts."""
+    """Returns `n` free ports below the ephemeral range, so that no outgoing connection can occupy a node's port while
+    the node restarts."""
     global _ports
     lock, first, tried = _ports or _lock_block()
     ports = []
@@ -226,7 +236,8 @@ class Pki:
 
 
 class Node:
-    """One lapsed process. `host` is its address, and `place` is a command prefix that runs it in a network namespace."""
+    """One lapsed process. `host` is its address, and `place` is a command prefix that runs it in a network
+    namespace."""
 
     def __init__(self, cluster, node_id, ports, host="127.0.0.1", place=()):
         self.cluster, self.id, self.host, self.place = cluster, node_id, host, list(place)
@@ -273,8 +284,8 @@ class Node:
         return self
 
     def put_back(self, copy):
-        """Replaces the data directory with an earlier copy and runs `lapsed confirm-move`. As with a VM snapshot, the node cannot detect the
-        rollback locally."""
+        """Replaces the data directory with an earlier copy and runs `lapsed confirm-move`. As with a VM snapshot, the
+        node cannot detect the rollback locally."""
         shutil.rmtree(self.dir)
         shutil.copytree(copy, self.dir)
         run(LAPSED, "confirm-move", "--data-dir", self.dir)
@@ -293,7 +304,8 @@ class Node:
         return code
 
     def pause(self):
-        """Sends SIGSTOP and waits until all threads have stopped. On a busy machine, some threads keep running briefly after the signal is sent."""
+        """Sends SIGSTOP and waits until all threads have stopped. On a busy machine, some threads keep running briefly
+        after the signal is sent."""
         self.process.send_signal(signal.SIGSTOP)
         with contextlib.suppress(ChildProcessError):
             os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
@@ -332,16 +344,17 @@ _issued = {}
 
 
 class Cluster:
-    # With these timeouts, a busy or briefly paused machine causes no leader change during a test, and an idle cluster uses half as much CPU time as
-    # with the defaults. A file that tests elections sets `Cluster.timing = {}` to use lapsed's defaults.
+    # With these timeouts, a busy or briefly paused machine causes no leader change during a test, and an idle cluster
+    # uses half as much CPU time as with the defaults. A file that tests elections sets `Cluster.timing = {}` to use
+    # lapsed's defaults.
     timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 100}
 
     def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False, starter=False):
         """Prepares a cluster, which starts when the `with` block is entered.
 
-        `settings` has lapsed's flags; a value may be a function of the node. `places` has the (address, command prefix) of each node.
-        `recovery_key` creates pki/recovery.key, which can sign a restore. `starter` installs the starter policy, as in production; otherwise
-        the built-in rule applies."""
+        `settings` has lapsed's flags; a value may be a function of the node. `places` has the (address, command prefix)
+        of each node. `recovery_key` creates pki/recovery.key, which can sign a restore. `starter` installs the starter
+        policy, as in production; otherwise the built-in rule applies."""
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="lapse-e2e-"))
         self.settings = {**self.timing, **(settings or {})}
         self.name, self.with_roles, self.starter = name, roles, starter
@@ -367,7 +380,8 @@ class Cluster:
             self.init(node)
 
     def issued(self):
-        """Returns keys and certificates for these nodes and users. They are generated once per process and FAKETIME setting."""
+        """Returns keys and certificates for these nodes and users. They are generated once per process and FAKETIME
+        setting."""
         wanted = (*(node.host for node in self.nodes), *USERS.items(), os.environ.get("FAKETIME"))
         if wanted not in _issued:
             directory = tempfile.mkdtemp(prefix="lapse-pki-")
@@ -463,7 +477,8 @@ class Cluster:
         }
 
     def lapse(self, user, *args, code=0, **kwargs):
-        """Runs `lapse` as this user against all nodes, and returns the completed process. The exit code must be `code`, unless that is None."""
+        """Runs `lapse` as this user against all nodes, and returns the completed process. The exit code must be `code`,
+        unless that is None."""
         done = run(LAPSE, *args, check=False, env=self.environment(user), **kwargs)
         assert (
             code is None or done.returncode == code
@@ -471,7 +486,8 @@ class Cluster:
         return done
 
     def said(self, user, *args, code=0, node=None):
-        """Runs `lapse` and returns its stdout, or its stderr if `code` is not 0. With `node`, only that node is contacted."""
+        """Runs `lapse` and returns its stdout, or its stderr if `code` is not 0. With `node`, only that node is
+        contacted."""
         done = self.lapse(user, *args, *(["--endpoints", node.endpoint] if node else []), code=code)
         return done.stdout if code == 0 else done.stderr
 
@@ -500,8 +516,9 @@ class Cluster:
     def renew(self, user, node):
         """Discards the cached channel after a failure.
 
-        When all nodes die at once, Debian's grpcio sometimes misses that its connections were closed (ss shows them in CLOSE-WAIT). Its calls
-        then hang or fail with "Socket closed" for minutes, while a new channel works within milliseconds."""
+        When all nodes die at once, Debian's grpcio sometimes misses that its connections were closed (ss shows them in
+        CLOSE-WAIT). Its calls then hang or fail with "Socket closed" for minutes, while a new channel works within
+        milliseconds."""
         channel = self.__dict__.setdefault("_channels", {}).pop((user, node.id), None)
         if channel is not None:
             self.channels.remove(channel)
@@ -514,7 +531,8 @@ class Cluster:
         return cache[user, node.id]
 
     def call(self, user, service, method, node=None, timeout=WAIT_TIMEOUT_S, **fields):
-        """Sends one call to one node. A mutating call is retried with the same request_id while its outcome is unknown."""
+        """Sends one call to one node. A mutating call is retried with the same request_id while its outcome is
+        unknown."""
         request = message(service, method)(**fields)
         if "request_id" in request.DESCRIPTOR.fields_by_name and not request.request_id:
             request.request_id = str(uuid.uuid4())
@@ -542,8 +560,8 @@ class Cluster:
         ]
 
     def wait_replaced(self, point):
-        """Waits until only one instance (process) of the enforcement point is registered. The cluster opens the exposures of earlier instances
-        only when it removes those instances."""
+        """Waits until only one instance (process) of the enforcement point is registered. The cluster opens the
+        exposures of earlier instances only when it removes those instances."""
 
         def instances():
             return [each for each in self.call("operator", "Enforcement", "ListPoints").points if each.id == point]
@@ -629,11 +647,12 @@ class Cluster:
         return states[0]
 
 
-# --- generated code -----------------------------------------------------------------------------------------------------
+# --- generated code ---------------------------------------------------------------------------------------------------
 
 
 def made_once(name, make):
-    """Returns a directory that all tests of this build share and must not modify. The first caller fills it with `make(directory)`."""
+    """Returns a directory that all tests of this build share and must not modify. The first caller fills it with
+    `make(directory)`."""
     made = BUILD / "tests" / name
     if not made.exists():
         directory = pathlib.Path(tempfile.mkdtemp(prefix=f"{name}-", dir=made.parent))
