@@ -23,7 +23,7 @@ if get_option('fuzzer')
 endif
 add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'c')
 
-# With sanitizers (scripts/test), optimize only the code that tests use heavily. The rest then compiles in half the time.
+# With sanitizers (scripts/test --full), optimize only the code that tests use heavily. The rest then compiles in half the time.
 busy_options = get_option('b_sanitize') == 'none' ? [] : ['optimization=1']
 
 uv_dep = dependency('libuv')
@@ -65,7 +65,7 @@ if get_option('server')
     dependencies: dependency('jemalloc', version: '>= 5.2'), compile_args: '-DLAPSE_JEMALLOC')
 endif
 
-# Optional features (meson_options.txt). The tests cover all of them, so they require all of them.
+# Optional features (meson_options.txt). Most tests of real clusters are defined only if all of them are enabled.
 pam_dep = cc.find_library('pam', has_headers: 'security/pam_modules.h', required: get_option('pam'))
 systemd_dep = dependency('libsystemd', required: get_option('systemd'))
 mariadb_dep = dependency('libmariadb', required: get_option('mariadb'))
@@ -74,10 +74,7 @@ if mariadb_dep.found()
 endif
 bench = get_option('bench').require(get_option('server'), error_message: 'the benchmarks require -Dserver=true')
 features = {'pam': pam_dep.found(), 'mariadb': mariadb_dep.found(), 'systemd': systemd_dep.found(), 'bench': bench.allowed()}
-tests = get_option('tests').require(criterion_dep.found())
-foreach name, is_enabled : features
-  tests = tests.require(is_enabled, error_message: 'the tests require every feature; add -D@0@=enabled'.format(name))
-endforeach
+tests = get_option('tests').require(criterion_dep.found()).require(get_option('server'), error_message: 'the tests require -Dserver=true')
 summary(features + {'server': get_option('server'), 'tests': tests.allowed()}, section: 'Features', bool_yn: true)
 
 # The directories, in the order in which they may include one another (docs/ARCHITECTURE.md).

@@ -1,13 +1,19 @@
 # Functions and variables that the scripts share. Source this file; do not execute it.
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034 # The scripts that source this file use its variables.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
 # Lapse requires exactly this libraft release. See docs/internals/libraft.md.
 libraft_version=0.22.1
+libraft_sha256=7e45b6f24f3671c9bfd5b146814493f87cb2e560712bd469c1f5969a4b94291a
+# scripts/setup builds libraft in this directory if the system lacks that release.
+libraft_prefix=$root/build/libraft
 
-# The optional features of meson_options.txt. scripts/quickstart disables them in build/, so other scripts enable them explicitly.
+# The optional features of meson_options.txt. configure_minimal disables them in build/, so other builds enable them explicitly.
 all_features=(-Dpam=enabled -Dmariadb=enabled -Dsystemd=enabled -Dbench=enabled)
+sanitizer_options=(-Dwerror=true -Dtests=enabled "${all_features[@]}" '-Db_sanitize=address,undefined' -Db_lundef=false -Doptimization=0)
+# These four checks take a fifth of the build time, and the address sanitizer finds most of the same faults. The build with clang includes them.
+gcc_sanitizer_args='-Dc_args=-g1 -fno-sanitize=alignment,null,object-size,pointer-overflow'
 
 # The packages that scripts/quickstart needs: lapsed and lapse without optional features. scripts/setup adds libraft-dev.
 minimal_packages=(
@@ -16,11 +22,15 @@ minimal_packages=(
   libnanopb-dev libnghttp2-dev libpq-dev libseccomp-dev libsqlite3-dev libssl-dev liburcu-dev libutf8proc-dev libuv1-dev libxxhash-dev
   libyaml-dev zlib1g-dev
 )
+# The packages that scripts/test needs without arguments.
+quick_test_packages=("${minimal_packages[@]}" libcriterion-dev python3-grpcio python3-grpc-tools)
 # The packages that a complete build needs.
-packages=("${minimal_packages[@]}" libmariadb-dev libpam0g-dev libsystemd-dev clang libclang-rt-dev git
-  libcriterion-dev python3-grpcio python3-grpc-tools)
-# The packages that the tests need. install_quietly prevents the servers in these packages from starting.
-test_packages=(abigail-tools nginx haproxy caddy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox clang-format faketime
+packages=("${quick_test_packages[@]}" libmariadb-dev libpam0g-dev libsystemd-dev clang libclang-rt-dev git)
+# The packages that scripts/build-libraft needs.
+libraft_packages=(autoconf automake ca-certificates libtool make)
+# The packages that scripts/test --full needs. install_quietly prevents the servers in these packages from starting.
+test_packages=(abigail-tools nginx haproxy caddy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox faketime
+  black clang-format-19 pyflakes3
   postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
@@ -41,17 +51,20 @@ usage() {
   sed -n '2,/^[^#]/{/^#/s/^# \{0,1\}//p;}' "$0"
 }
 
-# Redraws the progress line of run_step until this function's process is killed. show_progress LOG TITLE START
+# Redraws the progress line until this function's process is killed. The line has the last counter that ninja or meson test has logged.
+# show_progress LOG TITLE START
 show_progress() {
+  local counter
   while kill -0 $$ 2>/dev/null; do
-    printf '\r\e[K%s... %s(%d s)' "$2" "$(tail -n 1 "$1" | grep -oE '^\[[0-9]+/[0-9]+\] ')" $((SECONDS - $3))
+    counter=$(tail -n 1 "$1" | sed -nE 's,^[[ ]*([0-9]+/[0-9]+)[] ].*,[\1] ,p')
+    printf '\r\e[K%s... %s(%d s)' "$2" "$counter" $((SECONDS - $3))
     sleep 0.5
   done
 }
 
-# Runs a command with its output appended to LOG, and prints one progress line. If the command fails, prints the tail of LOG and exits.
-# run_step LOG TITLE COMMAND...
-run_step() {
+# Runs a command with its output appended to LOG, prints one progress line, and returns the command's exit code.
+# run_with_progress LOG TITLE COMMAND...
+run_with_progress() {
   local log=$1 title=$2 start=$SECONDS status=0 progress=''
   say "$title" >>"$log"
   if [ -t 1 ]; then
@@ -66,12 +79,26 @@ run_step() {
     wait "$progress" || true
     printf '\r\e[K%s... ' "$title"
   fi
-  if [ "$status" -ne 0 ]; then
-    echo failed
-    tail -n 30 "$log" >&2
-    die "the step \"$title\" failed with exit code $status; the complete log is $log"
-  fi
-  echo "done ($((SECONDS - start)) s)"
+  if [ "$status" -eq 0 ]; then echo "done ($((SECONDS - start)) s)"; else echo failed; fi
+  return "$status"
+}
+
+# Like run_with_progress, but prints the tail of LOG and exits if the command fails.
+run_step() {
+  local status=0
+  run_with_progress "$@" || status=$?
+  [ "$status" -ne 0 ] || return 0
+  tail -n 30 "$1" >&2
+  die "the step \"$2\" failed with exit code $status; the complete log is $1"
+}
+
+is_supported_debian() {
+  grep -qsx ID=debian /etc/os-release && grep -qxE 'VERSION_ID="1[23]"' /etc/os-release
+}
+
+# Succeeds on Ubuntu 24.04 and later.
+is_supported_ubuntu() {
+  grep -qsx ID=ubuntu /etc/os-release && [ "$(sed -n 's/^VERSION_ID="\([0-9]*\).*/\1/p' /etc/os-release)" -ge 24 ]
 }
 
 as_root() {
@@ -109,14 +136,26 @@ install_quietly() {
   return "$status"
 }
 
+# Installs those of the given packages that are missing.
+install_missing() {
+  local missing
+  mapfile -t missing < <(missing_packages "$@")
+  [ ${#missing[@]} -eq 0 ] || { as_root apt-get update -qq && install_quietly "${missing[@]}"; }
+}
+
 # Prints the mirror that this machine already uses, so that a private mirror also serves backports. debian_mirror CODENAME
 debian_mirror() {
+  # shellcheck disable=SC2016 # apt expands these fields.
   apt-get indextargets --format '$(REPO_URI) $(CODENAME) $(COMPONENT)' 'Created-By: Packages' |
     awk -v codename="$1" '$2 == codename && $3 == "main" { print $1; exit }'
 }
 
-libraft_is_there() {
+is_libraft_package_installed() {
   [[ $(installed_version libraft-dev) == "$libraft_version"-* ]]
+}
+
+is_libraft_built() {
+  grep -qsx "Version: *$libraft_version" "$libraft_prefix/lib/pkgconfig/raft.pc"
 }
 
 # Copies the source tree into a directory, without the files that .gitignore excludes. copy_sources DIR
@@ -143,19 +182,25 @@ compiler() {
 
 # Configures a build directory, or reconfigures an existing one. configure DIR CC OPTION...
 configure() {
-  local dir=$1 cc=$2 reconfigure=()
+  local dir=$1 cc=$2 options=()
   shift 2
-  [ ! -f "$dir/meson-private/coredata.dat" ] || reconfigure=(--reconfigure)
-  CC=$(compiler "$cc") meson setup "${reconfigure[@]}" "$dir" "$root" "$@" >"$dir.log" 2>&1 || {
+  [ ! -f "$dir/meson-private/coredata.dat" ] || options+=(--reconfigure)
+  ! is_libraft_built || options+=("-Dpkg_config_path=$libraft_prefix/lib/pkgconfig${PKG_CONFIG_PATH:+,${PKG_CONFIG_PATH//:/,}}")
+  # A new directory gets the flags of scripts/test --full where the compiler is tested, so that all scripts share its objects.
+  if [ ! -f "$dir/build.ninja" ] && [ "$dir" = "$root/build" ] && is_supported_debian && [ "$(uname -m)" = x86_64 ]; then
+    options+=(-Dwerror=true)
+  fi
+  CC=$(compiler "$cc") meson setup "${options[@]}" "$dir" "$root" "$@" >"$dir.log" 2>&1 || {
     cat "$dir.log" >&2
     return 1
   }
   rm -f "$dir.log"
 }
 
-# Configures a build directory and builds it. Takes the same arguments as configure.
-configure_and_build() {
-  configure "$@" && ninja -C "$1"
+# Configures build/ without optional features. An existing build keeps its features, and thus its objects. configure_minimal OPTION...
+configure_minimal() {
+  [ -f "$root/build/build.ninja" ] || set -- -Dauto_features=disabled "$@"
+  configure "$root/build" gcc "$@"
 }
 
 # Installs npm packages for a test into BUILD/NAME, unless they are already there. Exits with 77 (skipped) if the download fails.

@@ -1,41 +1,49 @@
 #!/usr/bin/python3
 """Usage: tests/run.py BUILD_DIR LOGBASE [MESON-TEST-ARGUMENT...]
 
-Runs `meson test`, and distinguishes real failures from those caused by a pause of the machine. During the run, machine-pauses
-(tests/pauses/) records when the machine was not running. If exactly one test fails, it uses real clusters, and the machine paused
-during it, then that test is retried alone. These failures are never retried:
+Runs `meson test`, and distinguishes real failures from those caused by a pause of the machine. During the run,
+machine-pauses (tests/pauses/) records when the machine was not running. If exactly one test fails, it uses real
+clusters, and the machine paused during it, then that test is retried alone. These failures are never retried:
 
-  - a unit, simulator or fuzz test, because these do not depend on real time
-  - a test of a guarantee: it is named after one (test_G5_...), is listed in docs/guarantees.md, or prints "G5: ..." or "G5 broken: ..."
+  - a unit, simulator or fuzz test, because these do not depend on real time, and any test of the suite "quick"
+  - a test of a guarantee: it is named after one (test_G5_...), is listed in docs/guarantees.md, or prints "G5: ..."
+    or "G5 broken: ..."
   - a crash or a sanitizer finding
 
-The last line is "N passed, N failed, N skipped". The lines before it name the failed and the skipped tests. A Python test file that
-skips any of its cases, or runs none, counts as skipped. Exit code:
+The last line is "N passed, N failed, N skipped". The lines before it name the failed and the skipped tests, and give
+a command that reruns each failed case. A Python test file that skips any of its cases, or runs none, counts as
+skipped. Exit code:
 
   0  nothing failed
   1  a test failed, or the tests could not be run
   3  a failure occurred that is never retried
 
-Logs are in BUILD_DIR/meson-logs/: LOGBASE.json and .txt, LOGBASE.pauses, and for a retried test LOGBASE-first.txt and LOGBASE-again.txt.
+Logs are in BUILD_DIR/meson-logs/: LOGBASE.json and .txt, LOGBASE.pauses, and for a retried test LOGBASE-first.txt
+and LOGBASE-again.txt.
 """
 
 import argparse
 import collections
 import json
+import os
 import pathlib
 import re
+import shlex
 import subprocess
 import sys
 import time
 
 GUARANTEES = pathlib.Path(__file__).resolve().parents[1] / "docs/guarantees.md"
 RETRYABLE_SUITES = {"e2e", "fault", "house", "peers"}
-# Matches the output of a failed check of a guarantee, a failed CHECK (base/check.h), a sanitizer, or tests/e2e/harness.py when a process died of a
-# signal other than SIGKILL and SIGTERM.
+# Matches the output of a failed check of a guarantee, a failed CHECK (base/check.h), a sanitizer, or
+# tests/e2e/harness.py when a process died of a signal other than SIGKILL and SIGTERM.
 FINAL = re.compile(r"\bG\d+( broken)?: |can't happen: |Sanitizer|runtime error: |exited -(?!9\b|15\b)")
 PASSED, SKIPPED = {"OK", "EXPECTEDFAIL"}, {"SKIP"}
 # Matches unittest's summary if it skipped cases or ran none. It exits with 0 in both situations.
 SKIPPED_CASES = re.compile(r"^OK \(.*skipped=|^Ran 0 tests ", flags=re.M)
+# The environment variables that change what a test does.
+TEST_VARIABLES = re.compile(r"LAPSE_(LONG|FEW|CHAOS_\w+|WAIT_TIMEOUT_S)|(A|UB)SAN_OPTIONS")
+RERUN_COMMANDS_MAX = 5  # For each failed test.
 
 Pause = collections.namedtuple("Pause", "begin length processor")
 
@@ -67,6 +75,28 @@ class Test:
             or FINAL.search(self.output) is not None
             or any(name.startswith("test_G") or f"`{name}`" in page for name in failed)
         )
+
+    def failed_cases(self):
+        """Returns, for each failed case, the argument with which Criterion or unittest selects it."""
+        if self.noted["command"][0].endswith("python3"):
+            # The class has no case after it if its setup failed.
+            cases = re.findall(r"^(?:FAIL|ERROR): \w+ \(__main__\.([\w.]+)\)", self.output, flags=re.M)
+        else:
+            cases = re.findall(r"^\[FAIL\] (\w+)::(\w+)", self.output, flags=re.M)
+            cases = [f"--filter={suite}/{name}" for suite, name in cases]
+        return list(dict.fromkeys(cases))
+
+    def rerun_commands(self, build, args):
+        """Returns shell commands that rebuild and rerun each failed case, or the whole test if it has no cases."""
+        variables = [
+            f"{name}={shlex.quote(value)}" for name, value in os.environ.items() if TEST_VARIABLES.fullmatch(name)
+        ]
+        # Tests in different suites can have the same name.
+        suite = min(self.suites - {"once", "long"} or self.suites)
+        command = ["meson", "test", "-v", "-C", os.path.relpath(build), f"--suite={suite}", self.name]
+        selections = [[f"--test-args={case}"] for case in self.failed_cases()[:RERUN_COMMANDS_MAX]]
+        selections = selections or [[arg for arg in args if arg.startswith("--test-args=")]]
+        return [" ".join([*variables, shlex.join(command + selection)]) for selection in selections]
 
     def pauses(self, pauses):
         return [pause for pause in pauses if pause.begin < self.end and pause.begin + pause.length > self.begin]
@@ -123,13 +153,11 @@ class Run:
         suites = [f"--suite={suite}" for suite in test.suites]
         tests, content = self.meson(f"{self.logbase}-again", f"--timeout-multiplier={multiplier}", *suites, test.name)
         passed = content and [test.result for test in tests] == ["OK"]
-        print(
-            f"\nRetried: \"{test.name}\" failed while the machine was paused, and {'passed' if passed else 'failed again'} alone."
-        )
+        outcome = "passed" if passed else "failed again"
+        print(f'\nRetried: "{test.name}" failed while the machine was paused, and {outcome} alone.')
         for pause in pauses:
-            print(
-                f"  {time.strftime('%H:%M:%S', time.localtime(pause.begin))}: CPU {pause.processor:.0f} was paused for {pause.length:.1f} s"
-            )
+            start = time.strftime("%H:%M:%S", time.localtime(pause.begin))
+            print(f"  {start}: CPU {pause.processor:.0f} was paused for {pause.length:.1f} s")
         print(f"  logs: {self.log('-first.txt')}, {self.log('-again.txt')}")
         return passed
 
@@ -150,6 +178,8 @@ def main(build, logbase, *args):
     print(f"Results in {run.log('.txt')}:")
     for test in failed:
         print(f"FAILED: {test.name} (log: {run.log('.txt')})")
+        for command in test.rerun_commands(build, args):
+            print(f"  rerun: {command}")
     if n_failed and not failed:
         print(f"FAILED: meson test found no test in {build}, or could not run")
     for test in skipped:

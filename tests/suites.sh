@@ -5,25 +5,31 @@
 # A suite without SCRIPT consists of the Meson tests that have NAME among their suites. SCRIPT installs its own Debian packages. It exits
 # with 0 for success, or prints "skipped: REASON" and exits with 77 if it lacks a program from outside Debian.
 #
-# RUNS-IN is "default" (scripts/test without arguments, and --all) or "--all". NEEDS lists prerequisites:
+# RUNS-IN is the smallest run that includes the suite: "default" (no arguments), "--full" or "--all". NEEDS lists prerequisites:
 #
-#     tools  the compilers, libraries and servers of scripts/setup --tests
-#     build  tools, and the optimized programs in build/
-#     npm    packages from npm; the tests are skipped if npm cannot fetch them
-#     bench  the systems that the benchmark compares Lapse with (scripts/setup --bench)
-#     debs   the Debian packages of Lapse in build-packages/ (scripts/package)
-#     root   root privileges; the chaos tests and some e2e, fault and unit tests also require them
+#     minimal  the packages of scripts/setup --quick-tests, and a build without optional features
+#     tools    the compilers, libraries and servers of scripts/setup --tests
+#     build    tools, and the optimized programs in build/
+#     npm      packages from npm; the tests are skipped if npm cannot fetch them
+#     bench    the systems that the benchmark compares Lapse with (scripts/setup --bench)
+#     debs     the Debian packages of Lapse in build-packages/ (scripts/package)
+#     root     root privileges; the chaos tests and some e2e, fault and unit tests also require them
 #
 # Two further Meson suites are labels. "once" excludes a cluster test from the run with sanitizers, and "long" restricts a test to --all.
 # shellcheck shell=bash
 
-suite unit       default 'tools'       'Criterion tests of single modules, with sanitizers'
-suite fuzz       default 'tools'       'Mutated input for every parser, with sanitizers'
-suite sim        default 'build'       'Deterministic simulation with injected faults'
-suite e2e        default 'build npm'   'Real clusters with real clients, proxies and databases'
-suite fault      default 'build npm'   'Attacks, partitions and failing disks against real clusters'
-suite chaos      default 'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
-suite house      default 'build'       'Formatting, includes, links, documents and the test runner'
+suite quick      default 'minimal'     'Criterion tests, a few simulator seeds, and the main job on three nodes'
+suite unit       --full  'tools'       'Criterion tests of single modules, with sanitizers'
+suite fuzz       --full  'tools'       'Mutated input for every parser, with sanitizers'
+suite sim        --full  'build'       'Deterministic simulation with injected faults'
+suite e2e        --full  'build npm'   'Real clusters with real clients, proxies and databases'
+suite fault      --full  'build npm'   'Attacks, partitions and failing disks against real clusters'
+suite chaos      --full  'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
+suite house      --full  'build'       'Includes, links, documents and the test runner'
+suite lint       --full  'npm'         'Formatters and linters for C, Python, shell and JavaScript' scripts/lint
+suite libraft    --all   'tools'       'The simulators with assertions and sanitizers in libraft' tests/analysis/libraft.sh
+suite coverage   --all   'tools'       'Line coverage of the suites quick and fuzz' tests/analysis/coverage.sh
+suite analyzer   --all   'build'       'The Clang Static Analyzer on the product' tests/analysis/analyzer.py
 suite peers      --all   'bench build' 'The benchmark against NATS'
 suite proxies    --all   'root build'  'Conformance of the current Caddy and Traefik on PATH' tests/e2e/test_conformance_current.py
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/test_threads.sh

@@ -1,11 +1,11 @@
 #!/usr/bin/python3
 """Usage: tests/times.py [BUILD_DIR...]
 
-Prints a Markdown table of how long the parts of scripts/test took. For each build directory (default: build*/), it lists the build and each
-kind of test, with the five slowest tests. It reads .ninja_log and meson-logs/*.json.
+Prints a Markdown table of how long the parts of scripts/test took. For each build directory (default: build*/), it
+lists the build and each kind of test, with the five slowest tests. It reads .ninja_log and meson-logs/*.json.
 
-The figures describe one complete run only if the run started without build directories, because earlier builds and tests are also counted.
-Builds and kinds of tests run in parallel, so the rows add up to more than the last row, "all".
+The figures describe one complete run only if the run started without build directories, because earlier builds and
+tests are also counted. Builds and kinds of tests run in parallel, so the rows add up to more than the last row, "all".
 """
 
 import collections
@@ -29,8 +29,8 @@ def duration(spans):
 
 
 def build_steps(directory):
-    """Returns (start time, seconds, output) for each build step. A step with several outputs has several lines in .ninja_log, which share the
-    start time in their third field."""
+    """Returns (start time, seconds, output) for each build step. A step with several outputs has several lines in
+    .ninja_log, which share the start time in their third field."""
     steps = {}
     for line in (directory / ".ninja_log").read_text(encoding="utf-8").splitlines()[1:]:
         begin_ms, end_ms, began_ns, output, command = line.split("\t")
@@ -60,13 +60,15 @@ def rows(directory):
     """Yields (title, spans, details) for each row of the table."""
     steps = build_steps(directory)
     in_tests = sum(took for _, took, output in steps if output.startswith("tests/"))
-    yield f"`{directory.name}/`: build", steps, f"{len(steps)} steps; tests {100 * in_tests / max(1, sum(took for _, took, _ in steps)):.0f} %"
+    share = 100 * in_tests / max(1, sum(took for _, took, _ in steps))
+    yield f"`{directory.name}/`: build", steps, f"{len(steps)} steps; tests {share:.0f} %"
     for kind, tests in tests_by_kind(directory):
         slowest = sorted(tests, key=lambda test: -test[1])[:SLOWEST]
         yield (
             f"its {len(tests)} tests: {kind}",
             tests,
-            f"{sum(took for _, took, _ in tests):,.0f} s in all: {', '.join(f'{name} {took:.0f}' for _, took, name in slowest)}",
+            f"{sum(took for _, took, _ in tests):,.0f} s in all: "
+            + ", ".join(f"{name} {took:.0f}" for _, took, name in slowest),
         )
 
 

@@ -308,7 +308,7 @@ class Images(unittest.TestCase):
 class Quickstart(unittest.TestCase):
     def setUp(self):
         self.work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        (self.work / "os-release").write_text('ID=ubuntu\nVERSION_ID="24.04"\n')
+        (self.work / "os-release").write_text('ID=ubuntu\nVERSION_ID="22.04"\n')
 
     def on_other_system(self, commands):
         environment = {name: value for name, value in os.environ.items() if name not in ("LAPSE_BUILD", "LAPSE_ENGINE")}

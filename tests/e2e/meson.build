@@ -1,4 +1,20 @@
 # End-to-end tests, which run the real programs as users do.
+
+# The main job on three nodes: expiry, a watch, a failed leader, and a revocation that closes a connection. These tests need no optional
+# feature and no other server. They also run below, as a part of their files.
+e2e_quick = {
+  'grant_lifecycle': ['GrantLifecycle.test_a_grant_begins_and_ends_on_a_follower_s_watch',
+    'GrantLifecycle.test_check_follows_every_change_at_once_on_every_node', 'GrantLifecycle.test_G3_never_late_a_grant_expires_by_itself_and_not_before'],
+  'never_late': [], 'failover': [], 'programs': ['Python'],
+}
+foreach name, cases : e2e_quick
+  test('quick ' + name.replace('_', ' '), python, args: [files('test_@0@.py'.format(name)), '-v', cases], suite: 'quick', timeout: 1800,
+    env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
+endforeach
+if not has_all_features
+  subdir_done()
+endif
+
 test('lapsed cli', find_program('test_lapsed_cli.sh'), args: [lapsed, meson.project_source_root()], suite: 'e2e', timeout: 300)
 test('lapse cli', find_program('test_lapse_cli.sh'), args: [lapse_exe, lapsed], suite: 'e2e', timeout: 300)
 test('dev cluster', find_program('test_dev_cluster.sh'), args: [meson.project_source_root(), meson.project_build_root()], suite: 'e2e',

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""Tests scripts/test and .ci/run. Most cases run copies of them in a tiny project with its own suites, so Lapse is not built."""
+"""Tests scripts/test and .ci/run.
+
+Most cases run copies of them in a tiny project with its own suites, so Lapse is not built."""
 
 import os
 import pathlib
@@ -12,7 +14,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 SCRIPTS = {
-    "scripts/setup": "true",
+    "scripts/setup": "echo $1 >>installed",
     "scripts/package": "echo run >>packaged; [ ! -e broken ]",
     "passes": "true",
     "records": 'build=$1; shift; echo "${build##*/} $*" >>"$build/../recorded"',
@@ -20,7 +22,7 @@ SCRIPTS = {
     "skips": "echo 'skipped: frobnicator is missing'; exit 77",
     "skips-a-case": "echo \"test_a ... skipped 'frobnicator is missing'\"; echo 'OK (skipped=1)'",
 }
-MESON_OPTIONS = "option('unit', type: 'boolean')\n" + "".join(
+MESON_OPTIONS = "".join(
     f"option('{name}', type: 'feature')\n"
     for name in re.findall(r"option\('(\w+)', type: 'feature'", (ROOT / "meson_options.txt").read_text())
 )
@@ -42,7 +44,7 @@ class Arguments(unittest.TestCase):
         )
         self.assertIn("unit", [suite[0] for suite in declared])
         for name, runs_in, needs, description, script in declared:
-            self.assertIn(runs_in, ("default", "--all"))
+            self.assertIn(runs_in, ("default", "--full", "--all"))
             self.assertRegex(result.stdout, rf"(?m)^{name} +{runs_in} +{needs or '-'} +{re.escape(description)}$")
             for need in needs.split():
                 self.assertRegex(result.stdout, rf"(?m)^  {need} ")
@@ -53,9 +55,13 @@ class Arguments(unittest.TestCase):
             "--suite unti": 'unknown suite "unti"; the suites are: unit ',
             "--suite @": 'unknown suite "@"',
             "--suite": "--suite requires a name",
-            "--suite --fast": "--suite requires a name",
-            "--all --fast": "--all cannot be combined",
+            "--suite --full": "--suite requires a name",
+            "--all --full": "--all cannot be combined",
             "--suite unit --all": "--all cannot be combined",
+            "--suite unit --full": "--full cannot be combined",
+            "--except quick": "--except leaves no suite",
+            "--full --except unti": 'unknown suite "unti"',
+            "--fast": 'unknown argument "--fast"',
             "--list --all": "--list cannot be combined",
             "unit": 'unknown argument "unit"',
         }.items():
@@ -84,14 +90,22 @@ class Project(unittest.TestCase):
         self.assertEqual((result.returncode, result.stdout.splitlines()[-1]), (status, last_line), result.stdout)
         for note in notes:
             self.assertRegex(result.stdout.partition("== summary")[2], note)
+        return result.stdout
 
 
 class ScriptSuites(Project):
     def test_suites_are_selected(self):
-        self.declare("a default '' A passes", "b --all '' B passes", "c --all '' C fails")
+        self.declare("a default '' A passes", "b --full '' B passes", "c --all '' C fails")
+        self.expect("scripts/test --full", 0, "2 passed, 0 failed, 0 skipped")
+        self.expect("scripts/test --all --except c", 0, "2 passed, 0 failed, 0 skipped")
         self.expect("scripts/test", 0, "1 passed, 0 failed, 0 skipped")
         self.expect("scripts/test --suite b --suite a --suite b", 0, "2 passed, 0 failed, 0 skipped")
-        self.expect("scripts/test --all", 1, "2 passed, 1 failed, 0 skipped", "FAILED: c: fails exited with 5")
+        self.expect(
+            "scripts/test --all",
+            1,
+            "2 passed, 1 failed, 0 skipped",
+            "FAILED: c: fails exited with 5\n  rerun: .*scripts/test --suite c",
+        )
 
     def test_a_skip_is_named_and_fails_only_in_ci_and_with_all(self):
         for script in "skips", "skips-a-case":
@@ -149,37 +163,103 @@ class MesonSuites(Project):
             "belong to no suite.*fails.*skips",
         )
 
-    def test_each_mode_uses_the_right_builds(self):
-        self.declare(*(f"{name} default {'tools' if name == 'unit' else 'build'} A" for name in ("unit", "sim", "e2e")))
+    def test_each_tier_uses_the_right_builds(self):
+        self.declare("quick default minimal A", "unit --full tools A", "sim --full build A", "e2e --full build A")
         self.declare_tests(
             project="""project('lapse', 'c')
-            alias_target('checked', custom_target(output: 'checked.out', command: 'true', capture: true))
-            foreach name, suites : {'unit': 'unit', 'sim G1': 'sim', 'e2e': 'e2e', 'once': ['e2e', 'once'], 'long': ['e2e', 'once', 'long']}
+            foreach name : ['checked', 'quick']
+              alias_target(name, custom_target(output: name + '.out', command: 'true', capture: true))
+            endforeach
+            foreach name, suites : {'unit': ['unit', 'quick'], 'sim G1': 'sim', 'e2e': 'e2e', 'once': ['e2e', 'once'],
+                                    'long': ['e2e', 'once', 'long']}
               test(name, find_program('./records'), args: [meson.project_build_root(), name], suite: suites)
             endforeach
             """
         )
         log = self.root / "recorded"
-        for arguments, expected in {
-            "--suite unit": ["build-sanitize unit"],
-            "--fast": ["build unit", "build sim G1 --seeds 20", "build e2e", "build once"],
-            "": ["build sim G1", "build e2e", "build once", "build-sanitize unit", "build-sanitize sim G1 --seeds 5"],
-            "--all": [
-                "build unit",
-                "build sim G1",
-                "build sim G1 --seeds 400",
-                "build e2e",
-                "build once",
-                "build long",
-                "build-sanitize-clang unit",
-                "build-sanitize-clang sim G1 --seeds 5",
-                "build-sanitize-clang e2e",
-            ],
+        quick, optimized = ["build unit"], ["build sim G1", "build e2e", "build once"]
+        rest = [*optimized, "build-sanitize unit", "build-sanitize sim G1 --seeds 5"]
+        release = [*optimized, "build unit", "build sim G1 --seeds 400", "build long"]
+        release += [f"build-sanitize-clang {name}" for name in ("unit", "sim G1 --seeds 5", "e2e")]
+        for command, expected in {
+            "scripts/test": quick,
+            "scripts/test --suite unit": ["build-sanitize unit"],
+            "scripts/test --full": quick + rest,
+            ".ci/run": quick + rest,
+            "scripts/test --all": quick + release,
         }.items():
-            with self.subTest(arguments):
+            with self.subTest(command):
                 log.write_text("")
-                self.expect(f"scripts/test {arguments}", 0, f"{len(expected)} passed, 0 failed, 0 skipped")
+                self.expect(
+                    command, 0, f"{len(rest if command == '.ci/run' else expected)} passed, 0 failed, 0 skipped"
+                )
                 self.assertCountEqual(re.sub(r" --first \d+", "", log.read_text()).splitlines(), expected)
+
+
+class QuickSuite(Project):
+    """The tiny project has a Criterion program and a Python file, each with one case that fails if "broken" exists."""
+
+    FILES = {
+        "meson_options.txt": MESON_OPTIONS,
+        "meson.build": """project('lapse', 'c')
+program = executable('cases', 'cases.c', dependencies: dependency('criterion'))
+alias_target('quick', program)
+test('c cases', program, suite: 'quick')
+test('python cases', find_program('python3'), args: files('cases.py'), suite: 'quick')
+""",
+        "cases.c": """#include <criterion/criterion.h>
+#include <unistd.h>
+Test(cases, good) {}
+Test(cases, bad) { cr_assert(access("../broken", F_OK) != 0, "planted in C"); }
+""",
+        "cases.py": """import os, unittest
+class Cases(unittest.TestCase):
+    def test_good(self): pass
+    def test_bad(self): assert not os.path.exists("../broken"), "planted in Python"
+unittest.main()
+""",
+    }
+
+    def setUp(self):
+        super().setUp()
+        self.declare("quick default minimal A", "e2e --full build B")
+        for name, content in self.FILES.items():
+            (self.root / name).write_text(content)
+
+    def test_it_reuses_the_objects_of_the_quickstart_and_prints_only_its_steps(self):
+        run("bash", "-c", f"cd {self.root} && . scripts/lib.sh && configure_minimal && ninja -C build")
+        (compiled,) = self.root.glob("build/*.p/*.o")
+        compiled_at = compiled.stat().st_mtime_ns
+        output = self.expect("scripts/test", 0, "2 passed, 0 failed, 0 skipped")
+        self.assertEqual(len(output.splitlines()), 5, output)
+        self.assertEqual(compiled.stat().st_mtime_ns, compiled_at)
+        self.assertEqual((self.root / "installed").read_text(), "--quick-tests\n")
+
+    def test_a_failure_prints_its_output_and_a_command_that_reruns_only_its_case(self):
+        (self.root / "broken").touch()
+        output = self.expect("scripts/test", 3, "0 passed, 2 failed, 0 skipped")
+        self.assertIn("planted in C", output)
+        self.assertIn("planted in Python", output)
+        commands = re.findall(r"(?m)^  rerun: (.*)", output)
+        self.assertEqual(len(commands), 2, output)
+        for command in commands:
+            result = run("sh", "-c", f"cd {self.root} && {command}")
+            self.assertNotEqual(result.returncode, 0)
+            self.assertRegex(result.stdout, r"Tested: 1 \| Passing: 0|Ran 1 test ")
+
+    def test_a_compiler_error_is_printed(self):
+        (self.root / "cases.c").write_text("#error planted\n")
+        self.assertIn("#error planted", self.expect("scripts/test", 1, "0 passed, 1 failed, 0 skipped"))
+
+
+class Libraft(Project):
+    def test_a_tarball_with_another_checksum_is_rejected(self):
+        (self.root / "raft.tar.gz").write_text("another file")
+        url = f"LAPSE_LIBRAFT_URL=file://{self.root}/raft.tar.gz"
+        result = run("env", url, ROOT / "scripts/build-libraft", self.root / "libraft")
+        self.assertEqual(result.returncode, 1)
+        self.assertRegex(result.stdout, r"rejected, because its SHA-256 checksum .*\n.*cannot download libraft")
+        self.assertEqual(list((self.root / "libraft").iterdir()), [])
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Checks which failures tests/run.py retries, using fakes of meson and machine-pauses. Also tests the real machine-pauses.
+"""Checks which failures tests/run.py retries, using fakes of meson and machine-pauses. Also tests the real
+machine-pauses.
 
 Usage: test_run.py MACHINE-PAUSES"""
 
@@ -31,9 +32,7 @@ BEGIN = 1797912700.0
 PAUSE = f"{BEGIN + 30} 0.731 1\n"
 
 
-def test(
-    name, result="OK", code=None, failed="test_a_day", said="AssertionError: never happened: a leader", begin=BEGIN
-):
+def test(name, result="OK", code=None, failed="test_a_day", said="AssertionError: timed out: a leader", begin=BEGIN):
     """Returns meson's log record for a test that ran for one minute."""
     output = (
         ""
@@ -42,6 +41,7 @@ def test(
     )
     return {
         "name": f"lapse:{name}",
+        "command": ["/usr/bin/python3", "test_days.py"],
         "result": result,
         "starttime": begin,
         "duration": 60.0,
@@ -94,7 +94,7 @@ class Runner(unittest.TestCase):
         self.assertRegex(self.calls[1], "--logbase testlog-again --timeout-multiplier=5 --suite=e2e pam$")
         self.assertRegex(self.said, r'"pam" failed while the machine was paused, and passed alone')
         self.assertIn("CPU 1 was paused for 0.7 s", self.said)
-        self.assertIn("never happened: a leader", (self.build / "meson-logs/testlog-first.txt").read_text())
+        self.assertIn("timed out: a leader", (self.build / "meson-logs/testlog-first.txt").read_text())
 
     def test_a_test_that_fails_again_has_failed(self):
         self.assertEqual(self.run_tests(GOOD, BAD, again=BAD), (1, "1 passed, 1 failed, 0 skipped"), self.said)

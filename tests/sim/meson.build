@@ -16,7 +16,10 @@ sim_exe = executable('lapse-sim',
     '-Wl,--wrap=replica_is_welcome', '-Wl,--wrap=consensus_check_terms', '-Wl,--wrap=replica_can_apply', '-Wl,--wrap=evidence_since_for_reader'],
   override_options: busy_options, dependencies: [raft_room_dep, store_dep, base_dep, threads_dep])
 
+quick += sim_exe
 checked += sim_exe
+
+test('sim of the replicas', sim_exe, args: ['--seeds', '20'], suite: 'quick', timeout: 0)
 
 # These tests run more than 700 fixed seeds, and scripts/test --all adds new ones. A failure prints its seed and the command that replays it.
 sim_tests = {

@@ -1,9 +1,9 @@
 # Each directory declares its Criterion programs in unit_programs: name -> [sources, dependencies, optional C arguments].
-# A test that replaces a part of the product needs a program of its own. scripts/test builds and runs them with sanitizers.
+# A test that replaces a part of the product needs a program of its own. The suite "unit" runs them with sanitizers, and "quick" without.
 #
 #   ninja -C build tests/unit/test-store && build/tests/unit/test-store --filter 'locks/*'
 #
-# LAPSE_FEW shortens long random runs, which sanitizers make ten times slower.
+# LAPSE_FEW shortens long random runs, which sanitizers make ten times slower. scripts/test also sets it for the suite "quick".
 unit_env = ['SOURCE_ROOT=' + meson.project_source_root()] + (get_option('b_sanitize') == 'none' ? [] : ['LAPSE_FEW=1'])
 unit_dep = declare_dependency(dependencies: criterion_dep,
   link_whole: static_library('unit', 'unit.c', 'no_certificates.c', dependencies: criterion_dep),
@@ -11,14 +11,17 @@ unit_dep = declare_dependency(dependencies: criterion_dep,
 virtual_disk = files('../sim/virtual_disk.c')
 echo_service = files('../e2e/grpc_echo/echo_service.c')
 
-foreach room : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client', 'agent', 'proxy', 'bench']
+foreach room : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client', 'agent', 'proxy'] + (features['bench'] ? ['bench'] : [])
   unit_programs = {}
   subdir(room)
   foreach name, what : unit_programs
     program = executable('test-' + name, what[0], dependencies: [what[1], unit_dep], c_args: what.get(2, []),
         # Tests compile faster without optimization. The core-* programs include product sources, for which gcc gives false warnings at -O0.
         override_options: 'optimization=@0@'.format(name.startswith('core-') ? 1 : 0))
-    test(name, program, suite: 'unit', timeout: 1200, env: unit_env, priority: name in ['node', 'client', 'store'] ? 1 : 0) # longest first
+    is_quick = name not in features # A program that is named after an optional feature requires it.
+    test(name, program, suite: is_quick ? ['unit', 'quick'] : 'unit', timeout: 1200, env: unit_env,
+      priority: name in ['node', 'client', 'store'] ? 1 : 0) # The longest programs start first.
+    quick += is_quick ? program : []
     checked += program
   endforeach
 endforeach

@@ -10,7 +10,10 @@ system_sim = executable('lapse-system-sim', system_sources, files('../events.c',
   c_args: '-Wno-unused-parameter', # Replacements and callbacks have given signatures.
   link_args: '@' + system_wraps.full_path(), link_depends: system_wraps,
   implicit_include_directories: false, dependencies: [node_dep, client_dep])
+quick += system_sim
 checked += system_sim
+
+test('sim of the system', system_sim, args: ['--seeds', '10'], suite: 'quick', timeout: 0)
 
 # The seeds are fixed; scripts/test --all adds new ones to the tests that are named after a guarantee.
 short_runs = ['--without', 'restore,rollback,long-leases,far-regions,transient-points,bursts']
