@@ -5,10 +5,10 @@
 e2e_quick = {
   'grant_lifecycle': ['GrantLifecycle.test_a_grant_begins_and_ends_on_a_follower_s_watch',
     'GrantLifecycle.test_check_follows_every_change_at_once_on_every_node', 'GrantLifecycle.test_G3_never_late_a_grant_expires_by_itself_and_not_before'],
-  'never_late': [], 'failover': [], 'programs': ['Python'],
+  'never_late': [], 'barrier': ['Barrier.test_a_wait_survives_the_death_of_the_leader'], 'programs': ['Python'],
 }
 foreach name, cases : e2e_quick
-  test('quick ' + name.replace('_', ' '), python, args: [files('test_@0@.py'.format(name)), '-v', cases], suite: 'quick', timeout: 1800,
+  test('quick ' + name.replace('_', ' '), python, args: [files('test_@0@.py'.format(name)), '-v', cases], suite: 'quick', timeout: 1800, priority: 1,
     env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 endforeach
 if not has_all_features

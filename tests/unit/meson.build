@@ -20,7 +20,7 @@ foreach room : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client', 'agen
         override_options: 'optimization=@0@'.format(name.startswith('core-') ? 1 : 0))
     is_quick = name not in features # A program that is named after an optional feature requires it.
     test(name, program, suite: is_quick ? ['unit', 'quick'] : 'unit', timeout: 1200, env: unit_env,
-      priority: name in ['node', 'client', 'store'] ? 1 : 0) # The longest programs start first.
+      priority: name in ['node', 'client', 'store', 'nearest'] ? 2 : 0) # The longest programs start first.
     quick += is_quick ? program : []
     checked += program
   endforeach
