@@ -59,10 +59,8 @@ lapse_result lapsed_adopt_node_id(struct config *config, struct lapse_error *err
  * settings that override the generated ones. */
 int lapsed_dev(const char *dir, bool no_policy, const struct cli_flags *flags);
 
-/* clang-format off */
-#define LAPSED_DATA_DIR_FLAG {"data-dir", "DIR", CLI_DIRECTORY, .required = true}
-#define LAPSED_NODE_ID_FLAG {"node-id", "N", CLI_TEXT, .required = true}
-/* clang-format on */
+#define LAPSED_DATA_DIR_FLAG {.name = "data-dir", .value = "DIR", .kind = CLI_DIRECTORY, .required = true}
+#define LAPSED_NODE_ID_FLAG {.name = "node-id", .value = "N", .kind = CLI_TEXT, .required = true}
 /* Parses the value of LAPSED_NODE_ID_FLAG. */
 lapse_result lapsed_parse_node_id(const struct cli_flags *flags, uint64_t *id,
                                   struct lapse_error *error) LAPSE_MUST_USE;

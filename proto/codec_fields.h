@@ -52,14 +52,12 @@ static inline void write_text(struct wire_writer *out, uint32_t number, const ch
     wire_put_bytes(out, number, slice_str(text));
 }
 
-/* clang-format off */
 #define WRITE_BYTES(out, number, member)                                                                               \
     _Generic((member),                                                                                                 \
         struct slice: wire_put_bytes,                                                                                  \
         struct grant_id: write_grant_id,                                                                               \
         struct random_id: write_random_id,                                                                             \
         struct request_key: write_request_key)(out, number, member)
-/* clang-format on */
 /* Writes a string field. A grant ID is converted to its text form. */
 #define WRITE_STRING(out, number, member)                                                                              \
     _Generic((member), struct slice: wire_put_bytes, struct grant_id: write_id_text, const char *: write_text)(        \
@@ -97,14 +95,12 @@ static inline bool read_slice(const struct wire_field *field, size_t max, struct
     return field->type == WIRE_BYTES && field->bytes.len > 0 && field->bytes.len <= max;
 }
 
-/* clang-format off */
 #define READ_BYTES(field, max, member)                                                                                 \
     _Generic(&(member),                                                                                                \
         struct slice *: read_slice,                                                                                    \
         struct grant_id *: read_grant_id,                                                                              \
         struct random_id *: read_random_id,                                                                            \
         struct request_key *: read_request_key)(field, max, &(member))
-/* clang-format on */
 
 static inline bool read_id_text(const struct wire_field *field, size_t max, struct grant_id *id)
 {

@@ -23,12 +23,10 @@ static inline uint64_t hash_slice_field(uint64_t hash, uint32_t number, const st
     return value->len == 0 ? hash : hash_chain(hash + number, value->data, value->len);
 }
 
-/* clang-format off */
 #define HASH_BYTES(hash, number, member)                                                                               \
     _Generic((member),                                                                                                 \
         struct slice: hash_slice_field,                                                                                \
         struct grant_id: hash_id_field,                                                                                \
         struct random_id: hash_id_field)(hash, number, &(member))
-/* clang-format on */
 
 #endif

@@ -8,7 +8,6 @@
 
 #include "client/cli/cli.h"
 
-/* clang-format off */
 #define END {.name = NULL}
 #define NO_EXAMPLES {.what = NULL}
 /* Used as the `run` function of a command that has its own executable (executable.h). */
@@ -16,63 +15,100 @@
 
 #define GRANT_ID "GRANT-ID"
 #define STATES "PENDING APPROVED ACTIVE EXPIRED REVOKED COMPLETED EXHAUSTED DENIED CANCELLED TIMED_OUT"
+/* clang-format off */
 /* The settings of a profile. */
 #define CLUSTER_FLAGS \
-    {.name = "endpoints", .value = "HOST:PORT,...", .kind = CLI_TEXT, .environment = "LAPSE_ENDPOINTS", .setting = PROFILE_ENDPOINTS, .required = true, \
-     .help = "addresses of the cluster's nodes; with addresses from the environment or a profile, the other members are used, too"}, \
-    {.name = "cert", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CERTIFICATE", .setting = PROFILE_CERTIFICATE, .required = true, \
-     .help = "your client certificate (PEM)"}, \
-    {.name = "key", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_KEY", .setting = PROFILE_KEY, .required = true, \
-     .help = "the private key of your certificate (PEM)"}, \
-    {.name = "ca", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CA_FILE", .setting = PROFILE_CA_FILE, .required = true, \
-     .help = "the CA certificates to trust (PEM)"}
+    {.name = "endpoints", .value = "HOST:PORT,...", .kind = CLI_TEXT, .environment = "LAPSE_ENDPOINTS", \
+     .setting = PROFILE_ENDPOINTS, .required = true, \
+     .help = "addresses of the cluster's nodes; with addresses from the environment or a profile, the other " \
+             "members are used, too"}, \
+    {.name = "cert", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CERTIFICATE", \
+     .setting = PROFILE_CERTIFICATE, .required = true, .help = "your client certificate (PEM)"}, \
+    {.name = "key", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_KEY", .setting = PROFILE_KEY, \
+     .required = true, .help = "the private key of your certificate (PEM)"}, \
+    {.name = "ca", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CA_FILE", .setting = PROFILE_CA_FILE, \
+     .required = true, .help = "the CA certificates to trust (PEM)"}
 /* Flags that select grants for list, watch and revoke. */
 #define FILTER_FLAGS \
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants of this subject"}, \
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource; a path that ends in /* selects everything below it"}, \
-    {.name = "requester", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants that this principal requested"}, \
+    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, \
+     .help = "only this resource; a path that ends in /* selects everything below it"}, \
+    {.name = "requester", .value = "PRINCIPAL", .kind = CLI_TEXT, \
+     .help = "only grants that this principal requested"}, \
     {.name = "approver", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants that this principal approved"}, \
     {.name = "ticket", .value = "TICKET", .kind = CLI_TEXT, .help = "only grants with this ticket"}, \
     {.name = "policy", .value = "NAME", .kind = CLI_TEXT, .help = "only grants under this policy"}, \
-    {.name = "policy-version", .value = "VERSION", .kind = CLI_NUMBER, .help = "only grants under this version of --policy"}, \
+    {.name = "policy-version", .value = "VERSION", .kind = CLI_NUMBER, \
+     .help = "only grants under this version of --policy"}, \
     {.name = "binding", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "only grants bound to this identity"}, \
     {.name = "label", .value = "KEY=VALUE", .kind = CLI_TEXT, .help = "only grants with this label"}, \
-    {.name = "person", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants whose subject, requester or responsible person is this user, under any of the user's names"}, \
-    {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants for which this user is responsible"}, \
+    {.name = "person", .value = "PRINCIPAL", .kind = CLI_TEXT, \
+     .help = "only grants whose subject, requester or responsible person is this user, under any of the user's " \
+             "names"}, \
+    {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, \
+     .help = "only grants for which this user is responsible"}, \
     {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only grants derived from this grant"}, \
     {.name = "task-id", .value = "TASK-ID", .kind = CLI_TEXT, .help = "only grants of this task"}, \
-    {.name = "state", .value = "STATE,...", .kind = CLI_CHOICES, .choices = STATES, .help = "only grants in one of these states"}
-#define REQUEST_ID_FLAG \
-    {.name = "request-id", .value = "ID", .kind = CLI_TEXT, \
+    {.name = "state", .value = "STATE,...", .kind = CLI_CHOICES, .choices = STATES, \
+     .help = "only grants in one of these states"}
+/* clang-format on */
+#define REQUEST_ID_FLAG                                                                                                \
+    {.name = "request-id",                                                                                             \
+     .value = "ID",                                                                                                    \
+     .kind = CLI_TEXT,                                                                                                 \
      .help = "an idempotency key: a retry with the same key returns the first result (default: random)"}
+/* clang-format off */
 /* Flags of the commands that hold access while they run. */
 #define ACCESS_FLAGS \
     {.name = "ticket", .value = "TICKET", .kind = CLI_TEXT, .help = "the ticket that the access is for"}, \
-    {.name = "policy", .value = "NAME", .kind = CLI_TEXT, .help = "use only this policy (default: the first policy that allows the request)"}, \
-    {.name = "break-glass", .kind = CLI_SWITCH, .help = "request emergency access under a break-glass rule; the grant is reviewed afterwards"}
-#define YES_FLAG \
-    {.name = "yes", .kind = CLI_SWITCH, .help = "accept a name that the cluster does not know yet"}
-#define WAIT_FLAG \
-    {.name = "wait", .kind = CLI_SWITCH, .help = "if access may still be open (an exposure), wait up to --timeout until that is resolved"}
-#define UNTIL_FLAG \
-    {.name = "until", .value = "LEVEL", .kind = CLI_CHOICE, .choices = "committed received enforced", .fallback = "enforced", \
-     .help = "wait until the change is committed, until every enforcement point denies access (received), or until all sessions are also terminated (enforced)"}
-#define REASON_FLAG {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "the reason, which is recorded in the audit log"}
-#define KEYS_FLAG \
-    {.name = "keys", .value = "FILE|DIR", .kind = CLI_LIST, .help = "the nodes' public keys, as printed by `lapse audit keys`; may be repeated"}
-#define EXPORT_FLAG \
-    {.name = "export", .value = "FILE|DIR", .kind = CLI_LIST, .help = "read this export or archive directory instead of a cluster; may be repeated, oldest first"}
-#define ARCHIVE_FLAG \
-    {.name = "archive", .value = "DIR", .kind = CLI_LIST, .help = "a directory written by `lapse audit archive`; it is read first, followed by the cluster's later records"}
-#define DOCUMENT_FLAG \
-    {.name = "format", .value = "FORMAT", .kind = CLI_CHOICE, .choices = "text json html", .fallback = "text", \
+    {.name = "policy", .value = "NAME", .kind = CLI_TEXT, \
+     .help = "use only this policy (default: the first policy that allows the request)"}, \
+    {.name = "break-glass", .kind = CLI_SWITCH, \
+     .help = "request emergency access under a break-glass rule; the grant is reviewed afterwards"}
+/* clang-format on */
+#define YES_FLAG {.name = "yes", .kind = CLI_SWITCH, .help = "accept a name that the cluster does not know yet"}
+#define WAIT_FLAG                                                                                                      \
+    {.name = "wait",                                                                                                   \
+     .kind = CLI_SWITCH,                                                                                               \
+     .help = "if access may still be open (an exposure), wait up to --timeout until that is resolved"}
+#define UNTIL_FLAG                                                                                                     \
+    {.name = "until",                                                                                                  \
+     .value = "LEVEL",                                                                                                 \
+     .kind = CLI_CHOICE,                                                                                               \
+     .choices = "committed received enforced",                                                                         \
+     .fallback = "enforced",                                                                                           \
+     .help = "wait until the change is committed, until every enforcement point denies access (received), or until "   \
+             "all sessions are also terminated (enforced)"}
+#define REASON_FLAG                                                                                                    \
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "the reason, which is recorded in the audit log"}
+#define KEYS_FLAG                                                                                                      \
+    {.name = "keys",                                                                                                   \
+     .value = "FILE|DIR",                                                                                              \
+     .kind = CLI_LIST,                                                                                                 \
+     .help = "the nodes' public keys, as printed by `lapse audit keys`; may be repeated"}
+#define EXPORT_FLAG                                                                                                    \
+    {.name = "export",                                                                                                 \
+     .value = "FILE|DIR",                                                                                              \
+     .kind = CLI_LIST,                                                                                                 \
+     .help = "read this export or archive directory instead of a cluster; may be repeated, oldest first"}
+#define ARCHIVE_FLAG                                                                                                   \
+    {.name = "archive",                                                                                                \
+     .value = "DIR",                                                                                                   \
+     .kind = CLI_LIST,                                                                                                 \
+     .help =                                                                                                           \
+         "a directory written by `lapse audit archive`; it is read first, followed by the cluster's later records"}
+#define DOCUMENT_FLAG                                                                                                  \
+    {.name = "format",                                                                                                 \
+     .value = "FORMAT",                                                                                                \
+     .kind = CLI_CHOICE,                                                                                               \
+     .choices = "text json html",                                                                                      \
+     .fallback = "text",                                                                                               \
      .help = "text for a terminal, json for programs, html for auditors (a single self-contained page)"}
 #define EXAMPLES(name) static const struct cli_example name[]
 #define DEV "dev1"
 #define ONCALL "oncall"
 #define OPERATOR "operator"
 #define PROXY "proxy1"
-/* clang-format on */
 
 extern const struct cli_command command_request;
 extern const struct cli_command command_run;

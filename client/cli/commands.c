@@ -3,7 +3,6 @@
 
 /* An empty line marks the start of each section of cli_sections. The first section is limited to ten commands. A test
  * runs the examples in this order, and some use the files of earlier examples. */
-/* clang-format off */
 const struct cli_command *const cli_commands[] = {
     &command_login,
     &command_connect,
@@ -144,19 +143,24 @@ const struct cli_section cli_sections[] = {
     {"Enforcement points", &command_agent},
     {"Cluster administration", &command_cluster_status},
     {"About this program", &command_completion},
-    {NULL, NULL}};
+    {NULL, NULL},
+};
 
 const struct cli_exit_description cli_exit_descriptions[] = {
     {CLI_OK, "success; for a check, access is allowed"},
     {CLI_ERROR, "any other error"},
     {CLI_DENIED, "permission denied: a check or the awaited request was denied, or you may not run this command"},
     {CLI_NOT_FOUND, "not found: no such grant or file"},
-    {CLI_UNAVAILABLE, "timeout: the change may or may not have been applied. Check the state, or retry with the same --request-id"},
-    {CLI_CONFLICT, "an enforcement point failed to terminate a session, or an object is not in the state that the command requires"},
+    {CLI_UNAVAILABLE,
+     "timeout: the change may or may not have been applied. Check the state, or retry with the same --request-id"},
+    {CLI_CONFLICT,
+     "an enforcement point failed to terminate a session, or an object is not in the state that the command requires"},
     {CLI_NO_MATCH, "the command had no effect: a name is unknown, or nothing matched"},
-    {CLI_NOT_ENDED, "new access is denied, but existing sessions may be open at an enforcement point that is absent, can only request cancellation, or only checks access"},
+    {CLI_NOT_ENDED, "new access is denied, but existing sessions may be open at an enforcement point that is absent, "
+                    "can only request cancellation, or only checks access"},
     {CLI_DIFFERS, "lapse diff --exit-code: the cluster differs from the files"},
-    {CLI_INCOMPLETE, "only a part of the command was carried out, for example because a revocation awaits confirmation; the message says what remains"},
+    {CLI_INCOMPLETE, "only a part of the command was carried out, for example because a revocation awaits "
+                     "confirmation; the message says what remains"},
     {CLI_USAGE, "invalid usage"},
-    {0, NULL}};
-/* clang-format on */
+    {0, NULL},
+};

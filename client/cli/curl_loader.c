@@ -63,14 +63,18 @@ FORWARD(CURLMcode, curl_multi_cleanup, (CURLM *multi), multi)
 FORWARD(CURLMsg *, curl_multi_info_read, (CURLM *multi, int *n_queued), multi, n_queued)
 FORWARD(CURLM *, curl_multi_init, (void), )
 FORWARD(CURLMcode, curl_multi_perform, (CURLM *multi, int *n_running), multi, n_running)
-FORWARD(CURLMcode, curl_multi_poll, (CURLM *multi, struct curl_waitfd fds[], unsigned n_fds, int timeout_ms, int *n_ready), multi, fds, n_fds, timeout_ms, n_ready)
+FORWARD(CURLMcode, curl_multi_poll,
+        (CURLM *multi, struct curl_waitfd fds[], unsigned n_fds, int timeout_ms, int *n_ready),
+        multi, fds, n_fds, timeout_ms, n_ready)
 FORWARD(CURLMcode, curl_multi_remove_handle, (CURLM *multi, CURL *curl), multi, curl)
 FORWARD(struct curl_slist *, curl_slist_append, (struct curl_slist *list, const char *string), list, string)
 FORWARD_VOID(curl_slist_free_all, (struct curl_slist *list), list)
 FORWARD(CURLU *, curl_url, (void), )
 FORWARD_VOID(curl_url_cleanup, (CURLU *url), url)
-FORWARD(CURLUcode, curl_url_get, (const CURLU *url, CURLUPart part, char **value, unsigned flags), url, part, value, flags)
-FORWARD(CURLUcode, curl_url_set, (CURLU *url, CURLUPart part, const char *value, unsigned flags), url, part, value, flags)
+FORWARD(CURLUcode, curl_url_get, (const CURLU *url, CURLUPart part, char **value, unsigned flags),
+        url, part, value, flags)
+FORWARD(CURLUcode, curl_url_set, (CURLU *url, CURLUPart part, const char *value, unsigned flags),
+        url, part, value, flags)
 /* clang-format on */
 
 /* curl.h may define these two names as macros that count the arguments. */

@@ -5,10 +5,13 @@
 
 #include "client/cli/cli.h"
 
-/* clang-format off */
-#define PASSPHRASE_FLAG \
-    {.name = "passphrase-file", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_PASSPHRASE_FILE", \
+#define PASSPHRASE_FLAG                                                                                                \
+    {.name = "passphrase-file",                                                                                        \
+     .value = "FILE",                                                                                                  \
+     .kind = CLI_FILE,                                                                                                 \
+     .environment = "LAPSE_PASSPHRASE_FILE",                                                                           \
      .help = "read the key's passphrase from the first line of this file; otherwise an encrypted key prompts for it"}
+/* clang-format off */
 #define NEW_PASSPHRASE_FLAGS \
     {.name = "passphrase", .kind = CLI_SWITCH, .help = "prompt for a passphrase, and encrypt the key with it"}, \
     {.name = "passphrase-file", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_PASSPHRASE_FILE", \

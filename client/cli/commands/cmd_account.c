@@ -184,39 +184,116 @@ static int cmd_account_move(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag list_flags[] = {YES_FLAG, END};
 EXAMPLES(account_list_examples) = {
-    {"list the accounts and their users", "lapse account list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list the accounts and their users", .text = "lapse account list", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_account_list = {
-    "account list", "[PRINCIPAL]", 0, 1, "list the users' accounts at issuers (identity providers)",
-    "An account always maps to the same user, even if the identity provider renames it. EXTERNAL NAME is the provider's latest name for the account. Requires the operator or auditor role.",
-    list_flags, account_list_examples, cmd_account_list, true, .reads = true};
+    .name = "account list",
+    .operands = "[PRINCIPAL]",
+    .operands_max = 1,
+    .summary = "list the users' accounts at issuers (identity providers)",
+    .details = "An account always maps to the same user, even if the identity provider renames it. EXTERNAL NAME is "
+               "the provider's latest name for the account. Requires the operator or auditor role.",
+    .flags = list_flags,
+    .examples = account_list_examples,
+    .run = cmd_account_list,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag add_flags[] = {YES_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(account_add_examples) = {
-    {"link the account of a rejected login, after oncall has confirmed it by telephone", "lapse account add user:oncall corp 00u1abcd", OPERATOR, NULL, 3},
-    {"record that oncall holds the emergency certificate of operator2", "lapse account add user:oncall certificate user:operator2", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "link the account of a rejected login, after oncall has confirmed it by telephone",
+        .text = "lapse account add user:oncall corp 00u1abcd",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    {
+        .what = "record that oncall holds the emergency certificate of operator2",
+        .text = "lapse account add user:oncall certificate user:operator2",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_account_add = {
-    "account add", "PRINCIPAL ISSUER ID", 3, 3, "link an account at an issuer to a user",
-    "Run this command before the account's first login, or after that login was rejected because roles, grants or policies already refer to the name. In the second case, `lapse why PRINCIPAL` shows the rejected account and its ID. Confirm with the user that the account is theirs, and do not use email for this. After the command, anyone who controls the account is PRINCIPAL, with all of that user's access. A user may have several accounts.\n\nA user may also hold a certificate with another name, such as the emergency operator's. Add that name with \"certificate\" as ISSUER. Both names then count as one user, who cannot approve their own requests under the other name. Requires the operator role.",
-    add_flags, account_add_examples, cmd_account_add, true};
+    .name = "account add",
+    .operands = "PRINCIPAL ISSUER ID",
+    .operands_min = 3,
+    .operands_max = 3,
+    .summary = "link an account at an issuer to a user",
+    .details = "Run this command before the account's first login, or after that login was rejected because roles, "
+               "grants or policies already refer to the name. In the second case, `lapse why PRINCIPAL` shows the "
+               "rejected account and its ID. Confirm with the user that the account is theirs, and do not use email "
+               "for this. After the command, anyone who controls the account is PRINCIPAL, with all of that user's "
+               "access. A user may have several accounts.\n\n"
+               "A user may also hold a certificate with another name, such as the emergency operator's. Add that name "
+               "with \"certificate\" as ISSUER. Both names then count as one user, who cannot approve their own "
+               "requests under the other name. Requires the operator role.",
+    .flags = add_flags,
+    .examples = account_add_examples,
+    .run = cmd_account_add,
+    .remote = true,
+};
 
 static const struct cli_flag remove_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(account_remove_examples) = {
-    {"remove an account that no longer belongs to its user", "lapse account remove corp 00u1abcd --reason \"another person\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {
+        .what = "remove an account that no longer belongs to its user",
+        .text = "lapse account remove corp 00u1abcd --reason \"another person\"",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_account_remove = {
-    "account remove", "ISSUER ID", 2, 2, "remove a user's account at an issuer",
-    "The account's logins become invalid immediately. Grants that depended on its groups are revoked shortly afterwards, unless the revocation is held for confirmation (lapse lifecycle show). The user keeps all other access and all other accounts. Requires the operator role.",
-    remove_flags, account_remove_examples, cmd_account_remove, true};
+    .name = "account remove",
+    .operands = "ISSUER ID",
+    .operands_min = 2,
+    .operands_max = 2,
+    .summary = "remove a user's account at an issuer",
+    .details = "The account's logins become invalid immediately. Grants that depended on its groups are revoked "
+               "shortly afterwards, unless the revocation is held for confirmation (lapse lifecycle show). The user "
+               "keeps all other access and all other accounts. Requires the operator role.",
+    .flags = remove_flags,
+    .examples = account_remove_examples,
+    .run = cmd_account_remove,
+    .remote = true,
+};
 
 static const struct cli_flag move_flags[] = {
-    {.name = "ids", .value = "FILE", .kind = CLI_FILE, .help = "a file with the accounts' ids at the new issuer, one line OLD-ID,NEW-ID for each; unlisted accounts are not moved"},
-    {.name = "keep", .kind = CLI_SWITCH, .help = "also keep the old accounts, so that users can log in through either issuer"}, END};
+    {
+        .name = "ids",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "a file with the accounts' ids at the new issuer, one line OLD-ID,NEW-ID for each; unlisted accounts "
+                "are not moved",
+    },
+    {
+        .name = "keep",
+        .kind = CLI_SWITCH,
+        .help = "also keep the old accounts, so that users can log in through either issuer",
+    },
+    END,
+};
 EXAMPLES(account_move_examples) = {
-    {"move all accounts to a new identity provider", "lapse account move corp newcorp", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "move all accounts to a new identity provider", .text = "lapse account move corp newcorp", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_account_move = {
-    "account move", "ISSUER NEW-ISSUER", 2, 2, "move users' accounts to another issuer",
-    "Users keep their names and their access when they log in through the new issuer. Logins of the old accounts become invalid, unless you specify --keep. If your own login is from the old issuer, the command stops at your account. Log in through the new issuer, and run it again. You can safely run the command again after an interruption. Requires the operator role.",
-    move_flags, account_move_examples, cmd_account_move, true};
-/* clang-format on */
+    .name = "account move",
+    .operands = "ISSUER NEW-ISSUER",
+    .operands_min = 2,
+    .operands_max = 2,
+    .summary = "move users' accounts to another issuer",
+    .details = "Users keep their names and their access when they log in through the new issuer. Logins of the old "
+               "accounts become invalid, unless you specify --keep. If your own login is from the old issuer, the "
+               "command stops at your account. Log in through the new issuer, and run it again. You can safely run "
+               "the command again after an interruption. Requires the operator role.",
+    .flags = move_flags,
+    .examples = account_move_examples,
+    .run = cmd_account_move,
+    .remote = true,
+};

@@ -525,40 +525,112 @@ static int cmd_diff_or_apply(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 EXAMPLES(export_examples) = {
-    {"export the cluster's configuration, to store it in a repository", "lapse export access", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "export the cluster's configuration, to store it in a repository",
+        .text = "lapse export access",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_export = {
-    "export", "DIR", 1, 1, "write roles, eligibility, policies, issuers and domains as files",
-    "DIR must be new or contain only hidden files. `lapse diff` and `lapse apply` read the exported files. Requires the operator or auditor role.",
-    NULL, export_examples, cmd_export, true};
+    .name = "export",
+    .operands = "DIR",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "write roles, eligibility, policies, issuers and domains as files",
+    .details = "DIR must be new or contain only hidden files. `lapse diff` and `lapse apply` read the exported files. "
+               "Requires the operator or auditor role.",
+    .examples = export_examples,
+    .run = cmd_export,
+    .remote = true,
+};
 
+/* clang-format off */
 #define FOLDER_FLAGS \
-    {.name = "prune", .kind = CLI_SWITCH, .help = "also remove entries that are not in any file, but only of the kinds that occur in the files"}, \
-    {.name = "split", .kind = CLI_SWITCH, .help = "apply the changes in several steps if there are too many for one; each step is atomic"}, \
-    {.name = "yes", .kind = CLI_SWITCH, .help = "accept names that the cluster does not know yet, and issuers that a node cannot reach"}
+    {.name = "prune", .kind = CLI_SWITCH, \
+     .help = "also remove entries that are not in any file, but only of the kinds that occur in the files"}, \
+    {.name = "split", .kind = CLI_SWITCH, \
+     .help = "apply the changes in several steps if there are too many for one; each step is atomic"}, \
+    {.name = "yes", .kind = CLI_SWITCH, \
+     .help = "accept names that the cluster does not know yet, and issuers that a node cannot reach"}
+/* clang-format on */
 static const struct cli_flag diff_flags[] = {
     FOLDER_FLAGS,
     {.name = "exit-code", .kind = CLI_SWITCH, .help = "exit with code 8 if there are differences"},
-    END};
+    END,
+};
 EXAMPLES(diff_examples) = {
-    {"show the changes, and check whether the cluster would reject them", "lapse diff access", OPERATOR, NULL, 0},
-    {"detect manual changes in a nightly job", "lapse diff access --prune --exit-code", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "show the changes, and check whether the cluster would reject them",
+        .text = "lapse diff access",
+        .as = OPERATOR,
+    },
+    {.what = "detect manual changes in a nightly job", .text = "lapse diff access --prune --exit-code", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_diff = {
-    "diff", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "show what `lapse apply` would change",
-    "The command changes nothing. For an operator, the cluster also validates the changes, so the exit code is the one that `lapse apply` would return. The last line contains an id of the differences, for use with --expect; --output id prints only that id. Requires the operator or auditor role.",
-    diff_flags, diff_examples, cmd_diff_or_apply, true};
+    .name = "diff",
+    .operands = "DIR|FILE...",
+    .operands_min = 1,
+    .operands_max = CLI_OPERANDS_MAX,
+    .summary = "show what `lapse apply` would change",
+    .details = "The command changes nothing. For an operator, the cluster also validates the changes, so the exit "
+               "code is the one that `lapse apply` would return. The last line contains an id of the differences, for "
+               "use with --expect; --output id prints only that id. Requires the operator or auditor role.",
+    .flags = diff_flags,
+    .examples = diff_examples,
+    .run = cmd_diff_or_apply,
+    .remote = true,
+};
 
 static const struct cli_flag apply_flags[] = {
     WAIT_FLAG,
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "the reason, which is recorded in the audit log"},
-    {.name = "source", .value = "TEXT", .kind = CLI_TEXT, .help = "the origin of the files, such as a repository and commit, which is recorded in the audit log"},
-    {.name = "expect", .value = "ID", .kind = CLI_TEXT, .help = "fail unless the differences are still the ones for which `lapse diff` printed this id"},
-    FOLDER_FLAGS, END};
+    {
+        .name = "reason",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "the reason, which is recorded in the audit log",
+    },
+    {
+        .name = "source",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .help = "the origin of the files, such as a repository and commit, which is recorded in the audit log",
+    },
+    {
+        .name = "expect",
+        .value = "ID",
+        .kind = CLI_TEXT,
+        .help = "fail unless the differences are still the ones for which `lapse diff` printed this id",
+    },
+    FOLDER_FLAGS,
+    END,
+};
 EXAMPLES(apply_examples) = {
-    {"apply the files from a pipeline", "lapse apply access --reason \"merge request 42\" --source access@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "apply the files from a pipeline",
+        .text = "lapse apply access --reason \"merge request 42\" --source access@1f3c9a2",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_apply = {
-    "apply", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "apply roles, eligibility, policies, issuers and domains from files",
-    "The changes are applied atomically, and each is validated like its individual command. The command fails with exit code 5 if the same entries were changed concurrently. Running it again changes nothing. Entries that are not in any file are kept, unless you add --prune. Use `lapse export` to create the initial files. If a policy revokes grants, the command waits for the revocation and has the exit codes of `lapse revoke`. It exits with code 9 while that revocation awaits confirmation, and if it skips an entry because the member has left or the entry was not certified. Requires the operator role.",
-    apply_flags, apply_examples, cmd_diff_or_apply, true};
-/* clang-format on */
+    .name = "apply",
+    .operands = "DIR|FILE...",
+    .operands_min = 1,
+    .operands_max = CLI_OPERANDS_MAX,
+    .summary = "apply roles, eligibility, policies, issuers and domains from files",
+    .details = "The changes are applied atomically, and each is validated like its individual command. The command "
+               "fails with exit code 5 if the same entries were changed concurrently. Running it again changes "
+               "nothing. Entries that are not in any file are kept, unless you add --prune. Use `lapse export` to "
+               "create the initial files. If a policy revokes grants, the command waits for the revocation and has "
+               "the exit codes of `lapse revoke`. It exits with code 9 while that revocation awaits confirmation, and "
+               "if it skips an entry because the member has left or the entry was not certified. Requires the "
+               "operator role.",
+    .flags = apply_flags,
+    .examples = apply_examples,
+    .run = cmd_diff_or_apply,
+    .remote = true,
+};

@@ -265,16 +265,50 @@ static int cmd_audit_archive(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag audit_archive_flags[] = {
-    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the archive's directory, which is created if it does not exist"},
-    {.name = "before", .value = "TIME", .kind = CLI_TIME_PAST, .help = "write only files whose records are all older than this time (default: every full file)"},
-    {.name = "records", .value = "N", .kind = CLI_NUMBER, .fallback = "65536", .help = "the number of records per file; use fewer for a cluster with little activity"},
-    KEYS_FLAG, END};
+    {
+        .name = "out",
+        .value = "DIR",
+        .kind = CLI_DIRECTORY,
+        .required = true,
+        .help = "the archive's directory, which is created if it does not exist",
+    },
+    {
+        .name = "before",
+        .value = "TIME",
+        .kind = CLI_TIME_PAST,
+        .help = "write only files whose records are all older than this time (default: every full file)",
+    },
+    {
+        .name = "records",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .fallback = "65536",
+        .help = "the number of records per file; use fewer for a cluster with little activity",
+    },
+    KEYS_FLAG,
+    END,
+};
 EXAMPLES(audit_archive_examples) = {
-    {"in a nightly job, archive the records that are older than a day", "lapse audit archive --before -1d --out audit-archive", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {
+        .what = "in a nightly job, archive the records that are older than a day",
+        .text = "lapse audit archive --before -1d --out audit-archive",
+        .as = OPERATOR,
+        .grant = "REVOKED",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_audit_archive = {
-    "audit archive", "", 0, 0, "archive audit records in compressed files that can be verified individually",
-    "Writes the records that are not archived yet to gzip files of --records records each, in the format of `lapse audit export`. A file gets its final name only after it has been written, read back and verified. An interrupted run resumes where it stopped. Every run also verifies the existing files.\n\n`lapse audit verify` and --export accept an archive directory in place of an export. With --archive, `lapse evidence` and `lapse report` read the archive and then the cluster's later records.",
-    audit_archive_flags, audit_archive_examples, cmd_audit_archive, true};
-/* clang-format on */
+    .name = "audit archive",
+    .operands = "",
+    .summary = "archive audit records in compressed files that can be verified individually",
+    .details = "Writes the records that are not archived yet to gzip files of --records records each, in the format "
+               "of `lapse audit export`. A file gets its final name only after it has been written, read back and "
+               "verified. An interrupted run resumes where it stopped. Every run also verifies the existing files.\n\n"
+               "`lapse audit verify` and --export accept an archive directory in place of an export. With --archive, "
+               "`lapse evidence` and `lapse report` read the archive and then the cluster's later records.",
+    .flags = audit_archive_flags,
+    .examples = audit_archive_examples,
+    .run = cmd_audit_archive,
+    .remote = true,
+};

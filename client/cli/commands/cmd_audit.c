@@ -535,58 +535,205 @@ static int cmd_audit_keys(struct cli *cli)
 #define RECORD_FLAGS \
     {.name = "grant", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only records about this grant"}, \
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only records about grants of this subject"}, \
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only records about this resource; a path that ends in /* selects everything below it"}, \
+    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, \
+     .help = "only records about this resource; a path that ends in /* selects everything below it"}, \
     {.name = "actor", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only actions of this principal"}, \
-    {.name = "type", .value = "TYPE,...", .kind = CLI_LIST, .help = "only events of these types, for example REVOKED,LOCKED"}
+    {.name = "type", .value = "TYPE,...", .kind = CLI_LIST, \
+     .help = "only events of these types, for example REVOKED,LOCKED"}
+/* clang-format on */
 static const struct cli_flag audit_query_flags[] = {
     RECORD_FLAGS,
     {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only records at or after this time"},
     {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only records before this time"},
     {.name = "newest-first", .kind = CLI_SWITCH, .help = "print the newest record first"},
     {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "stop after this many records (default: no limit)"},
-    {.name = "follow", .kind = CLI_SWITCH, .help = "print records as they are written, until interrupted; --output json also prints signed heads"},
-    {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "with --follow, start at this record (default: the next new record)"},
-    EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
+    {
+        .name = "follow",
+        .kind = CLI_SWITCH,
+        .help = "print records as they are written, until interrupted; --output json also prints signed heads",
+    },
+    {
+        .name = "from-revision",
+        .value = "REVISION",
+        .kind = CLI_NUMBER,
+        .help = "with --follow, start at this record (default: the next new record)",
+    },
+    EXPORT_FLAG,
+    ARCHIVE_FLAG,
+    KEYS_FLAG,
+    END,
+};
 EXAMPLES(audit_query_examples) = {
-    {"show revocations and locks, newest first", "lapse audit query --type REVOKED,LOCKED --newest-first --limit 20", OPERATOR, "REVOKED", 0},
-    {"show all records about one grant, as JSON", "lapse audit query --grant $GRANT --output json", OPERATOR, "ACTIVE", 0},
-    {"follow the log from the first record, and exit after three records", "lapse audit query --follow --from-revision 1 --limit 3", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "show revocations and locks, newest first",
+        .text = "lapse audit query --type REVOKED,LOCKED --newest-first --limit 20",
+        .as = OPERATOR,
+        .grant = "REVOKED",
+    },
+    {
+        .what = "show all records about one grant, as JSON",
+        .text = "lapse audit query --grant $GRANT --output json",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+    },
+    {
+        .what = "follow the log from the first record, and exit after three records",
+        .text = "lapse audit query --follow --from-revision 1 --limit 3",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_audit_query = {
-    "audit query", "", 0, 0, "print audit records, or follow them as they are written", "A record must match all the given flags. If you combine --from with --resource, --subject or --grant, the output starts with the ACTIVATED records of the grants that were active at that time. Auditors and operators see all records. Other users see the records of grants that they requested, are the subject of or are responsible for; with --grant, they also see the grant's sessions. lapse-audit(5) lists the event types.", audit_query_flags, audit_query_examples, cmd_audit_query, true, "export", .reads = true};
+    .name = "audit query",
+    .operands = "",
+    .summary = "print audit records, or follow them as they are written",
+    .details = "A record must match all the given flags. If you combine --from with --resource, --subject or --grant, "
+               "the output starts with the ACTIVATED records of the grants that were active at that time. Auditors "
+               "and operators see all records. Other users see the records of grants that they requested, are the "
+               "subject of or are responsible for; with --grant, they also see the grant's sessions. lapse-audit(5) "
+               "lists the event types.",
+    .flags = audit_query_flags,
+    .examples = audit_query_examples,
+    .run = cmd_audit_query,
+    .remote = true,
+    .offline = "export",
+    .reads = true,
+};
 
 EXAMPLES(audit_head_examples) = {
-    {"save a head, to prove later that no record was lost", "lapse audit head >head.json", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
+    {
+        .what = "save a head, to prove later that no record was lost",
+        .text = "lapse audit head >head.json",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_audit_head = {
-    "audit head", "", 0, 0, "print the audit log's signed head (its latest hash), to store elsewhere", "A node signs the current head of the log for this call. `lapse audit verify --head` can later use it to detect lost or modified records.", NULL, audit_head_examples, cmd_audit_head, true, .reads = true};
+    .name = "audit head",
+    .operands = "",
+    .summary = "print the audit log's signed head (its latest hash), to store elsewhere",
+    .details = "A node signs the current head of the log for this call. `lapse audit verify --head` can later use it "
+               "to detect lost or modified records.",
+    .examples = audit_head_examples,
+    .run = cmd_audit_head,
+    .remote = true,
+    .reads = true,
+};
 
 EXAMPLES(audit_keys_examples) = {
-    {"save the keys once, when the cluster is set up", "lapse audit keys >keys.json", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "save the keys once, when the cluster is set up", .text = "lapse audit keys >keys.json", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_audit_keys = {
-    "audit keys", "", 0, 0, "print the nodes' public keys", "Fetch the keys early, while you trust the cluster, and store them safely. All later verification depends on them.", NULL, audit_keys_examples, cmd_audit_keys, true, .reads = true};
+    .name = "audit keys",
+    .operands = "",
+    .summary = "print the nodes' public keys",
+    .details = "Fetch the keys early, while you trust the cluster, and store them safely. All later verification "
+               "depends on them.",
+    .examples = audit_keys_examples,
+    .run = cmd_audit_keys,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag audit_export_flags[] = {
-    {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "start at this record (default: the oldest record on the nodes)"},
-    {.name = "to-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "stop at this record (default: the newest record)"},
-    {.name = "format", .value = "FORMAT", .kind = CLI_CHOICE, .choices = "lapse ocsf", .fallback = "lapse",
-     .help = "the output format; ocsf is for a SIEM, and only the default format can be verified"},
-    END};
+    {
+        .name = "from-revision",
+        .value = "REVISION",
+        .kind = CLI_NUMBER,
+        .help = "start at this record (default: the oldest record on the nodes)",
+    },
+    {
+        .name = "to-revision",
+        .value = "REVISION",
+        .kind = CLI_NUMBER,
+        .help = "stop at this record (default: the newest record)",
+    },
+    {
+        .name = "format",
+        .value = "FORMAT",
+        .kind = CLI_CHOICE,
+        .choices = "lapse ocsf",
+        .fallback = "lapse",
+        .help = "the output format; ocsf is for a SIEM, and only the default format can be verified",
+    },
+    END,
+};
 EXAMPLES(audit_export_examples) = {
-    {"export all records for an auditor", "lapse audit export >audit.jsonl", OPERATOR, "REVOKED", 0},
-    {"export all records for a SIEM", "lapse audit export --format ocsf >ocsf.jsonl", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {
+        .what = "export all records for an auditor",
+        .text = "lapse audit export >audit.jsonl",
+        .as = OPERATOR,
+        .grant = "REVOKED",
+    },
+    {
+        .what = "export all records for a SIEM",
+        .text = "lapse audit export --format ocsf >ocsf.jsonl",
+        .as = OPERATOR,
+        .grant = "REVOKED",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_audit_export = {
-    "audit export", "", 0, 0, "print all records with their hashes and signed heads", "Prints one JSON object per line, as described in lapse-audit(5). The last line is a head that a node has signed for this call. The exit code is 9 if no signed head covers the last records.", audit_export_flags, audit_export_examples, cmd_audit_export, true, .reads = true};
+    .name = "audit export",
+    .operands = "",
+    .summary = "print all records with their hashes and signed heads",
+    .details = "Prints one JSON object per line, as described in lapse-audit(5). The last line is a head that a node "
+               "has signed for this call. The exit code is 9 if no signed head covers the last records.",
+    .flags = audit_export_flags,
+    .examples = audit_export_examples,
+    .run = cmd_audit_export,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag audit_verify_flags[] = {
-    {.name = "keys", .value = "FILE|DIR", .kind = CLI_LIST, .required = true,
-     .help = "the nodes' public keys, as printed by `lapse audit keys`; may be repeated"},
-    {.name = "head", .value = "FILE", .kind = CLI_LIST, .help = "a file of signed heads that you stored earlier; the export must contain the records that they cover; may be repeated"},
-    {.name = "statements", .value = "FILE", .kind = CLI_LIST, .help = "a database proxy's statement log; each session's lines must match the hash in its end record; repeat for rotated files, oldest first"},
-    END};
+    {
+        .name = "keys",
+        .value = "FILE|DIR",
+        .kind = CLI_LIST,
+        .required = true,
+        .help = "the nodes' public keys, as printed by `lapse audit keys`; may be repeated",
+    },
+    {
+        .name = "head",
+        .value = "FILE",
+        .kind = CLI_LIST,
+        .help = "a file of signed heads that you stored earlier; the export must contain the records that they cover; "
+                "may be repeated",
+    },
+    {
+        .name = "statements",
+        .value = "FILE",
+        .kind = CLI_LIST,
+        .help = "a database proxy's statement log; each session's lines must match the hash in its end record; repeat "
+                "for rotated files, oldest first",
+    },
+    END,
+};
 EXAMPLES(audit_verify_examples) = {
-    {"verify offline that no record was modified, removed or added, and that the log was not truncated",
-     "lapse audit verify audit.jsonl --keys keys.json --head head.json", "", NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "verify offline that no record was modified, removed or added, and that the log was not truncated",
+        .text = "lapse audit verify audit.jsonl --keys keys.json --head head.json",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_audit_verify = {
-    "audit verify", "FILE|DIR...", 1, CLI_OPERANDS_MAX, "verify exports and archives, offline",
-    "The command requires only the public keys, not a cluster, and reports the first invalid record. Exports may be compressed with gzip, and - reads standard input. DIR is an archive written by `lapse audit archive`. Several files are verified as one chain; list the oldest first.\n\nThe exit code is 0 if all records form one chain whose last record is covered by a node's signature. It is 2 if a record was modified, removed, moved or added, or the log was truncated. It is 5 if no error was found, but the last records are unsigned or some statements belong to a session without an end record.",
-    audit_verify_flags, audit_verify_examples, cmd_audit_verify, false};
-/* clang-format on */
+    .name = "audit verify",
+    .operands = "FILE|DIR...",
+    .operands_min = 1,
+    .operands_max = CLI_OPERANDS_MAX,
+    .summary = "verify exports and archives, offline",
+    .details = "The command requires only the public keys, not a cluster, and reports the first invalid record. "
+               "Exports may be compressed with gzip, and - reads standard input. DIR is an archive written by `lapse "
+               "audit archive`. Several files are verified as one chain; list the oldest first.\n\n"
+               "The exit code is 0 if all records form one chain whose last record is covered by a node's signature. "
+               "It is 2 if a record was modified, removed, moved or added, or the log was truncated. It is 5 if no "
+               "error was found, but the last records are unsigned or some statements belong to a session without an "
+               "end record.",
+    .flags = audit_verify_flags,
+    .examples = audit_verify_examples,
+    .run = cmd_audit_verify,
+};

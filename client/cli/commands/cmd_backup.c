@@ -304,15 +304,51 @@ static int cmd_backup(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag backup_flags[] = {
-    {.name = "force", .kind = CLI_SWITCH, .help = "overwrite an existing regular file; a pipe, device or symbolic link is never replaced"},
-    {.name = "keep", .value = "N", .kind = CLI_NUMBER, .help = "with a directory, remove all but the newest N backups after this one is written; exit with code 9 if that fails"}, END};
+    {
+        .name = "force",
+        .kind = CLI_SWITCH,
+        .help = "overwrite an existing regular file; a pipe, device or symbolic link is never replaced",
+    },
+    {
+        .name = "keep",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .help = "with a directory, remove all but the newest N backups after this one is written; exit with code 9 if "
+                "that fails",
+    },
+    END,
+};
 EXAMPLES(backup_examples) = {
-    {"take a backup before a risky change", "lapse cluster backup before-the-move.backup --force", OPERATOR, NULL, 0},
-    {"take a nightly backup, and keep the newest 14", "lapse cluster backup /var/lib/lapse-backup --keep 14", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {
+        .what = "take a backup before a risky change",
+        .text = "lapse cluster backup before-the-move.backup --force",
+        .as = OPERATOR,
+    },
+    {
+        .what = "take a nightly backup, and keep the newest 14",
+        .text = "lapse cluster backup /var/lib/lapse-backup --keep 14",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_backup = {
-    "cluster backup", "FILE|DIR", 1, 1, "back up the state of the running cluster to a file",
-    "The file contains the state at one revision, including every change that was acknowledged before the call. `lapsed inspect` verifies the file, and `lapsed restore` creates a cluster from it. With DIR, the file name contains the time of the backup. With -, the backup is written to standard output, and the nodes do not record it. If the file is complete but no node could record the backup, the exit code is 9.\n\nThe backup contains all grants, policies and names, so protect it like the nodes' disks. It contains no audit records; use `lapse audit archive` for those. --timeout limits the wait for each part of the data. Requires the operator role.",
-    backup_flags, backup_examples, cmd_backup, true};
-/* clang-format on */
+    .name = "cluster backup",
+    .operands = "FILE|DIR",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "back up the state of the running cluster to a file",
+    .details = "The file contains the state at one revision, including every change that was acknowledged before the "
+               "call. `lapsed inspect` verifies the file, and `lapsed restore` creates a cluster from it. With DIR, "
+               "the file name contains the time of the backup. With -, the backup is written to standard output, and "
+               "the nodes do not record it. If the file is complete but no node could record the backup, the exit "
+               "code is 9.\n\n"
+               "The backup contains all grants, policies and names, so protect it like the nodes' disks. It contains "
+               "no audit records; use `lapse audit archive` for those. --timeout limits the wait for each part of the "
+               "data. Requires the operator role.",
+    .flags = backup_flags,
+    .examples = backup_examples,
+    .run = cmd_backup,
+    .remote = true,
+};

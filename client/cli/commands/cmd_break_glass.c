@@ -52,24 +52,81 @@ static int cmd_break_glass_close(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag break_glass_list_flags[] = {
-    {.name = "overdue", .kind = CLI_SWITCH, .help = "only overdue reviews, which block new requests by the break-glass grant's requester and subject"}, END};
+    {
+        .name = "overdue",
+        .kind = CLI_SWITCH,
+        .help = "only overdue reviews, which block new requests by the break-glass grant's requester and subject",
+    },
+    END,
+};
 EXAMPLES(break_glass_list_examples) = {
-    {"list all open reviews", "lapse break-glass list", ONCALL, "REVIEW", 0},
-    {"list the overdue reviews, which block new requests", "lapse break-glass list --overdue", ONCALL, NULL, 0}, NO_EXAMPLES};
+    {.what = "list all open reviews", .text = "lapse break-glass list", .as = ONCALL, .grant = "REVIEW"},
+    {
+        .what = "list the overdue reviews, which block new requests",
+        .text = "lapse break-glass list --overdue",
+        .as = ONCALL,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_break_glass_list = {
-    "break-glass list", "", 0, 0, "list the open reviews of break-glass (emergency) grants", "Each break-glass grant must be reviewed within the time that its rule specifies. After that time, its requester and subject cannot request access until the review is closed. Requires the operator, auditor or approver role.",
-    break_glass_list_flags, break_glass_list_examples, cmd_break_glass_list, true, .reads = true};
+    .name = "break-glass list",
+    .operands = "",
+    .summary = "list the open reviews of break-glass (emergency) grants",
+    .details = "Each break-glass grant must be reviewed within the time that its rule specifies. After that time, its "
+               "requester and subject cannot request access until the review is closed. Requires the operator, "
+               "auditor or approver role.",
+    .flags = break_glass_list_flags,
+    .examples = break_glass_list_examples,
+    .run = cmd_break_glass_list,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag break_glass_close_flags[] = {
-    {.name = "verdict", .value = "VERDICT", .kind = CLI_CHOICE, .choices = "justified misused", .required = true, .help = "justified or misused"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "your findings, which are recorded in the audit log"},
-    REQUEST_ID_FLAG, END};
+    {
+        .name = "verdict",
+        .value = "VERDICT",
+        .kind = CLI_CHOICE,
+        .choices = "justified misused",
+        .required = true,
+        .help = "justified or misused",
+    },
+    {
+        .name = "reason",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "your findings, which are recorded in the audit log",
+    },
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(break_glass_close_examples) = {
-    {"record that the access was justified", "lapse break-glass close $GRANT --verdict justified --reason \"restored 14 orders, INC-4711\"", ONCALL, "REVIEW", 0},
-    {"record that the access was misused", "lapse break-glass close $GRANT --verdict misused --reason \"there was no incident\"", ONCALL, "REVIEW", 0}, NO_EXAMPLES};
+    {
+        .what = "record that the access was justified",
+        .text = "lapse break-glass close $GRANT --verdict justified --reason \"restored 14 orders, INC-4711\"",
+        .as = ONCALL,
+        .grant = "REVIEW",
+    },
+    {
+        .what = "record that the access was misused",
+        .text = "lapse break-glass close $GRANT --verdict misused --reason \"there was no incident\"",
+        .as = ONCALL,
+        .grant = "REVIEW",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_break_glass_close = {
-    "break-glass close", GRANT_ID, 1, 1, "close a break-glass grant's review, with a verdict", "Only an approver whom the rule names as a reviewer may close the review. The grant's requester, subject and approvers may not.",
-    break_glass_close_flags, break_glass_close_examples, cmd_break_glass_close, true};
-/* clang-format on */
+    .name = "break-glass close",
+    .operands = GRANT_ID,
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "close a break-glass grant's review, with a verdict",
+    .details = "Only an approver whom the rule names as a reviewer may close the review. The grant's requester, "
+               "subject and approvers may not.",
+    .flags = break_glass_close_flags,
+    .examples = break_glass_close_examples,
+    .run = cmd_break_glass_close,
+    .remote = true,
+};

@@ -47,14 +47,37 @@ static int cmd_campaign_show(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag campaign_show_flags[] = {
-    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "366d", .help = "analyse the use of grants in this period before now"},
-    DOCUMENT_FLAG, END};
+    {
+        .name = "since",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .fallback = "366d",
+        .help = "analyse the use of grants in this period before now",
+    },
+    DOCUMENT_FLAG,
+    END,
+};
 EXAMPLES(campaign_show_examples) = {
-    {"show the eligibility that is not certified yet, unused entries first", "lapse campaign show 2026-q1", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "show the eligibility that is not certified yet, unused entries first",
+        .text = "lapse campaign show 2026-q1",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_campaign_show = {
-    "campaign show", "NAME", 1, 1, "show the eligibility that a campaign still needs certified, unused entries first",
-    "Lists the eligibility in the campaign's scope that has not been certified since the campaign started. The order is: requested but never used (NEVER_USED), never requested (NEVER_REQUESTED), without a recorded use (NO_USE_ON_RECORD), and used (USED). Requires the operator or auditor role.",
-    campaign_show_flags, campaign_show_examples, cmd_campaign_show, true, .reads = true};
-/* clang-format on */
+    .name = "campaign show",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "show the eligibility that a campaign still needs certified, unused entries first",
+    .details = "Lists the eligibility in the campaign's scope that has not been certified since the campaign started. "
+               "The order is: requested but never used (NEVER_USED), never requested (NEVER_REQUESTED), without a "
+               "recorded use (NO_USE_ON_RECORD), and used (USED). Requires the operator or auditor role.",
+    .flags = campaign_show_flags,
+    .examples = campaign_show_examples,
+    .run = cmd_campaign_show,
+    .remote = true,
+    .reads = true,
+};

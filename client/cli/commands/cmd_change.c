@@ -236,92 +236,313 @@ static int cmd_use(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 /* `request` and `extend` have a flag for each attribute of a grant. */
-#define STRING_FLAG(member, max, number, flag, placeholder, text) {.name = flag, .value = placeholder, .kind = CLI_TEXT, .help = text},
-#define NUMBER_FLAG(member, max, number, flag, placeholder, text) {.name = flag, .value = placeholder, .kind = CLI_NUMBER, .help = text},
+#define STRING_FLAG(member, max, number, flag, placeholder, text)                                                      \
+    {.name = flag, .value = placeholder, .kind = CLI_TEXT, .help = text},
+#define NUMBER_FLAG(member, max, number, flag, placeholder, text)                                                      \
+    {.name = flag, .value = placeholder, .kind = CLI_NUMBER, .help = text},
 #define ATTRIBUTE_FLAGS GRANT_STRINGS(STRING_FLAG) GRANT_NUMBERS(NUMBER_FLAG)
 static const struct cli_flag request_flags[] = {
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .required = true, .help = "the resource, for example db/prod/orders, or a subtree: db/prod/*"},
-    {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions, for example read,write"},
+    {
+        .name = "resource",
+        .value = "RESOURCE",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "the resource, for example db/prod/orders, or a subtree: db/prod/*",
+    },
+    {
+        .name = "action",
+        .value = "ACTION,...",
+        .kind = CLI_LIST,
+        .required = true,
+        .help = "the actions, for example read,write",
+    },
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why you need the access"},
-    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the principal that receives the access (default: you)"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long the grant lasts from its start; either this flag or --deadline is required"},
+    {
+        .name = "subject",
+        .value = "PRINCIPAL",
+        .kind = CLI_TEXT,
+        .help = "the principal that receives the access (default: you)",
+    },
+    {
+        .name = "duration",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "how long the grant lasts from its start; either this flag or --deadline is required",
+    },
     {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "the time at which the grant expires"},
-    {.name = "not-before", .value = "TIME", .kind = CLI_TIME, .help = "the time at which the grant starts (default: as soon as it is approved)"},
-    {.name = "decide-by", .value = "TIME", .kind = CLI_TIME, .help = "the time at which the request times out if it is not decided (default: after 24 hours)"},
-    {.name = "max-uses", .value = "N", .kind = CLI_NUMBER, .help = "how many times the grant can be used (default: no limit)"},
-    ATTRIBUTE_FLAGS
-    {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the user who is responsible for a workload's grant, if the policy lets you name one"},
+    {
+        .name = "not-before",
+        .value = "TIME",
+        .kind = CLI_TIME,
+        .help = "the time at which the grant starts (default: as soon as it is approved)",
+    },
+    {
+        .name = "decide-by",
+        .value = "TIME",
+        .kind = CLI_TIME,
+        .help = "the time at which the request times out if it is not decided (default: after 24 hours)",
+    },
+    {
+        .name = "max-uses",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .help = "how many times the grant can be used (default: no limit)",
+    },
+    ATTRIBUTE_FLAGS{.name = "responsible",
+                    .value = "PRINCIPAL",
+                    .kind = CLI_TEXT,
+                    .help = "the user who is responsible for a workload's grant, if the policy lets you name one"},
     {.name = "label", .value = "KEY=VALUE", .kind = CLI_LIST, .help = "a label; may be repeated"},
-    {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "the parent grant, from which the requested grant is derived"},
-    {.name = "task-id", .value = "TASK-ID", .kind = CLI_TEXT, .help = "add the grant to this AI agent task of yours (default: the parent grant's task, or your oldest task)"},
-    {.name = "bind-spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "allow only a client with this SPIFFE ID to use the grant; set automatically if a policy requires the subject's own ID"},
-    {.name = "bind-certificate-sha256", .value = "HEX", .kind = CLI_TEXT, .help = "allow only a client with this certificate to use the grant"},
-    {.name = "bind-network", .value = "CIDR", .kind = CLI_LIST, .help = "allow the grant to be used only from this network; may be repeated"},
-    {.name = "policy", .value = "NAME", .kind = CLI_TEXT, .help = "use only this policy (default: the first policy that allows the request)"},
-    {.name = "break-glass", .kind = CLI_SWITCH, .help = "request emergency access under a break-glass rule; the grant is reviewed afterwards"},
+    {
+        .name = "parent",
+        .value = GRANT_ID,
+        .kind = CLI_TEXT,
+        .help = "the parent grant, from which the requested grant is derived",
+    },
+    {
+        .name = "task-id",
+        .value = "TASK-ID",
+        .kind = CLI_TEXT,
+        .help = "add the grant to this AI agent task of yours (default: the parent grant's task, or your oldest task)",
+    },
+    {
+        .name = "bind-spiffe-id",
+        .value = "SPIFFE-ID",
+        .kind = CLI_TEXT,
+        .help = "allow only a client with this SPIFFE ID to use the grant; set automatically if a policy requires the "
+                "subject's own ID",
+    },
+    {
+        .name = "bind-certificate-sha256",
+        .value = "HEX",
+        .kind = CLI_TEXT,
+        .help = "allow only a client with this certificate to use the grant",
+    },
+    {
+        .name = "bind-network",
+        .value = "CIDR",
+        .kind = CLI_LIST,
+        .help = "allow the grant to be used only from this network; may be repeated",
+    },
+    {
+        .name = "policy",
+        .value = "NAME",
+        .kind = CLI_TEXT,
+        .help = "use only this policy (default: the first policy that allows the request)",
+    },
+    {
+        .name = "break-glass",
+        .kind = CLI_SWITCH,
+        .help = "request emergency access under a break-glass rule; the grant is reviewed afterwards",
+    },
     REQUEST_ID_FLAG,
     YES_FLAG,
-    {.name = "wait", .kind = CLI_SWITCH, .help = "wait until the grant is active, or the request is denied, cancelled or timed out"},
-    END};
+    {
+        .name = "wait",
+        .kind = CLI_SWITCH,
+        .help = "wait until the grant is active, or the request is denied, cancelled or timed out",
+    },
+    END,
+};
 EXAMPLES(request_examples) = {
-    {"request read access to one database for an hour, with a ticket",
-     "lapse request --resource db/prod/orders --action read --duration 1h --ticket INC-1 --reason \"slow query\"", DEV, NULL, 0},
-    {"print only the grant's id, for a script",
-     "GRANT=$(lapse request --resource host/web1 --action sudo --duration 15m --reason restart --output id)", DEV, NULL, 0},
-    {"request a grant for a workload, bound to its identity and limited to three uses",
-     "lapse request --subject spiffe://dev.lapse/ci/deploy --bind-spiffe-id spiffe://dev.lapse/ci/deploy --resource k8s/prod/* --action deploy --max-uses 3 --deadline +2h --reason \"release 4.2\"", DEV, NULL, 0},
-    {"request access under one specific policy",
-     "lapse request --resource db/prod/orders --action read --duration 30m --policy emergency --reason \"slow query\"", DEV, "REVIEW", 0},
-    {"request emergency access under a break-glass rule, which is immediate and is reviewed afterwards",
-     "lapse request --break-glass --resource db/prod/orders --action read,write --duration 30m --reason \"orders are lost, no approver available\"", DEV, "REVIEW", 0}, NO_EXAMPLES};
+    {
+        .what = "request read access to one database for an hour, with a ticket",
+        .text = "lapse request --resource db/prod/orders --action read --duration 1h --ticket INC-1 --reason \"slow "
+                "query\"",
+        .as = DEV,
+    },
+    {
+        .what = "print only the grant's id, for a script",
+        .text = "GRANT=$(lapse request --resource host/web1 --action sudo --duration 15m --reason restart --output id)",
+        .as = DEV,
+    },
+    {
+        .what = "request a grant for a workload, bound to its identity and limited to three uses",
+        .text = "lapse request --subject spiffe://dev.lapse/ci/deploy --bind-spiffe-id spiffe://dev.lapse/ci/deploy "
+                "--resource k8s/prod/* --action deploy --max-uses 3 --deadline +2h --reason \"release 4.2\"",
+        .as = DEV,
+    },
+    {
+        .what = "request access under one specific policy",
+        .text = "lapse request --resource db/prod/orders --action read --duration 30m --policy emergency --reason "
+                "\"slow query\"",
+        .as = DEV,
+        .grant = "REVIEW",
+    },
+    {
+        .what = "request emergency access under a break-glass rule, which is immediate and is reviewed afterwards",
+        .text = "lapse request --break-glass --resource db/prod/orders --action read,write --duration 30m --reason "
+                "\"orders are lost, no approver available\"",
+        .as = DEV,
+        .grant = "REVIEW",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_request = {
-    "request", "", 0, 0, "request a grant", "You are the grant's requester. An approver other than you and the subject decides the request.\n\nWith --wait, the exit code is 0 when the grant is active (or approved for a later start), 2 if the request was denied, and 5 if it ended in another way.",
-    request_flags, request_examples, cmd_request, true};
+    .name = "request",
+    .operands = "",
+    .summary = "request a grant",
+    .details = "You are the grant's requester. An approver other than you and the subject decides the request.\n\n"
+               "With --wait, the exit code is 0 when the grant is active (or approved for a later start), 2 if the "
+               "request was denied, and 5 if it ended in another way.",
+    .flags = request_flags,
+    .examples = request_examples,
+    .run = cmd_request,
+    .remote = true,
+};
 
 static const struct cli_flag extend_flags[] = {
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why more time is needed"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "the additional time after the grant's deadline (default: the grant's own duration)"},
+    {
+        .name = "duration",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "the additional time after the grant's deadline (default: the grant's own duration)",
+    },
     {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "the new deadline, instead of --duration"},
-    ATTRIBUTE_FLAGS
-    REQUEST_ID_FLAG,
-    {.name = "wait", .kind = CLI_SWITCH, .help = "wait until the grant is active, or the request is denied, cancelled or timed out"},
-    END};
+    ATTRIBUTE_FLAGS REQUEST_ID_FLAG,
+    {
+        .name = "wait",
+        .kind = CLI_SWITCH,
+        .help = "wait until the grant is active, or the request is denied, cancelled or timed out",
+    },
+    END,
+};
 EXAMPLES(extend_examples) = {
-    {"request another half hour", "lapse extend $GRANT --duration 30m --reason \"the index is half built\"", DEV, "ACTIVE", 0}, NO_EXAMPLES};
+    {
+        .what = "request another half hour",
+        .text = "lapse extend $GRANT --duration 30m --reason \"the index is half built\"",
+        .as = DEV,
+        .grant = "ACTIVE",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_extend = {
-    "extend", GRANT_ID, 1, 1, "request more time for an active grant",
-    "Requests a new grant with the subject, resource, actions, binding and labels of your active grant. The new grant needs approval like any request, starts immediately, and expires later than the old one. Attributes that you omit, such as the ticket, are copied. A policy's maximum duration applies to both grants together. Its limit on simultaneous grants and its cool-down ignore the grant that is being extended. Revoking or completing either grant ends both.\n\nYou cannot extend a grant that has ended, has a limited number of uses, was derived from another grant, or is a break-glass grant. A bearer token remains tied to the old grant; use `lapse token` to create one for the new grant. The exit codes are those of `lapse request`.",
-    extend_flags, extend_examples, cmd_extend, true};
+    .name = "extend",
+    .operands = GRANT_ID,
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "request more time for an active grant",
+    .details = "Requests a new grant with the subject, resource, actions, binding and labels of your active grant. "
+               "The new grant needs approval like any request, starts immediately, and expires later than the old "
+               "one. Attributes that you omit, such as the ticket, are copied. A policy's maximum duration applies to "
+               "both grants together. Its limit on simultaneous grants and its cool-down ignore the grant that is "
+               "being extended. Revoking or completing either grant ends both.\n\n"
+               "You cannot extend a grant that has ended, has a limited number of uses, was derived from another "
+               "grant, or is a break-glass grant. A bearer token remains tied to the old grant; use `lapse token` to "
+               "create one for the new grant. The exit codes are those of `lapse request`.",
+    .flags = extend_flags,
+    .examples = extend_examples,
+    .run = cmd_extend,
+    .remote = true,
+};
 
 static const struct cli_flag decision_flags[] = {
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "a comment, which is recorded in the audit log"},
-    REQUEST_ID_FLAG, END};
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(approve_examples) = {
-    {"approve a request", "lapse approve $GRANT --reason \"agreed in the incident call\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
+    {
+        .what = "approve a request",
+        .text = "lapse approve $GRANT --reason \"agreed in the incident call\"",
+        .as = ONCALL,
+        .grant = "PENDING",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_approve = {
-    "approve", GRANT_ID, 1, 1, "approve a pending request", "Requires the approver role. You cannot approve your own request.", decision_flags, approve_examples, cmd_decide, true};
+    .name = "approve",
+    .operands = GRANT_ID,
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "approve a pending request",
+    .details = "Requires the approver role. You cannot approve your own request.",
+    .flags = decision_flags,
+    .examples = approve_examples,
+    .run = cmd_decide,
+    .remote = true,
+};
 
 EXAMPLES(deny_examples) = {
-    {"deny a request", "lapse deny $GRANT --reason \"use the replica\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
+    {
+        .what = "deny a request",
+        .text = "lapse deny $GRANT --reason \"use the replica\"",
+        .as = ONCALL,
+        .grant = "PENDING",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_deny = {
-    "deny", GRANT_ID, 1, 1, "deny a pending request", "Requires the approver role.", decision_flags, deny_examples, cmd_decide, true};
+    .name = "deny",
+    .operands = GRANT_ID,
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "deny a pending request",
+    .details = "Requires the approver role.",
+    .flags = decision_flags,
+    .examples = deny_examples,
+    .run = cmd_decide,
+    .remote = true,
+};
 
 static const struct cli_flag drop_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(drop_examples) = {
-    {"release a grant before its deadline", "lapse drop $GRANT --reason \"index added\"", DEV, "ACTIVE", 0},
-    {"withdraw a request that is no longer needed", "lapse drop $GRANT --reason \"found another way\"", DEV, "PENDING", 0}, NO_EXAMPLES};
+    {
+        .what = "release a grant before its deadline",
+        .text = "lapse drop $GRANT --reason \"index added\"",
+        .as = DEV,
+        .grant = "ACTIVE",
+    },
+    {
+        .what = "withdraw a request that is no longer needed",
+        .text = "lapse drop $GRANT --reason \"found another way\"",
+        .as = DEV,
+        .grant = "PENDING",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_drop = {
-    "drop", GRANT_ID, 1, 1, "release your grant, or withdraw your request",
-    "An active grant becomes COMPLETED, and so do the grants that extend it or that it extends. A request, or an approved grant that has not started, becomes CANCELLED. To revoke another user's access and wait until the revocation is enforced everywhere, use `lapse revoke`.",
-    drop_flags, drop_examples, cmd_drop, true};
+    .name = "drop",
+    .operands = GRANT_ID,
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "release your grant, or withdraw your request",
+    .details = "An active grant becomes COMPLETED, and so do the grants that extend it or that it extends. A request, "
+               "or an approved grant that has not started, becomes CANCELLED. To revoke another user's access and "
+               "wait until the revocation is enforced everywhere, use `lapse revoke`.",
+    .flags = drop_flags,
+    .examples = drop_examples,
+    .run = cmd_drop,
+    .remote = true,
+};
 
 static const struct cli_flag use_flags[] = {
-    {.name = "count", .value = "N", .kind = CLI_NUMBER, .fallback = "1", .help = "the number of uses of the grant to report"},
-    REQUEST_ID_FLAG, END};
+    {
+        .name = "count",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .fallback = "1",
+        .help = "the number of uses of the grant to report",
+    },
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(use_examples) = {
-    {"report that a proxy has allowed one access", "lapse use $GRANT", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
+    {.what = "report that a proxy has allowed one access", .text = "lapse use $GRANT", .as = PROXY, .grant = "ACTIVE"},
+    NO_EXAMPLES,
+};
 const struct cli_command command_use = {
-    "use", GRANT_ID, 1, 1, "report uses of a grant", "This command is for enforcement points, and requires the enforcer role. The grant ends when its last allowed use is reported.", use_flags, use_examples, cmd_use, true};
-/* clang-format on */
+    .name = "use",
+    .operands = GRANT_ID,
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "report uses of a grant",
+    .details = "This command is for enforcement points, and requires the enforcer role. The grant ends when its last "
+               "allowed use is reported.",
+    .flags = use_flags,
+    .examples = use_examples,
+    .run = cmd_use,
+    .remote = true,
+};

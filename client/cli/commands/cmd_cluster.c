@@ -595,122 +595,411 @@ static int cmd_remove_node(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 EXAMPLES(whoami_examples) = {
-    {"show the identity of your certificate", "lapse whoami", DEV, NULL, 0},
-    {"show your identity in another cluster", "lapse whoami --profile dev", DEV, NULL, 0}, NO_EXAMPLES};
+    {.what = "show the identity of your certificate", .text = "lapse whoami", .as = DEV},
+    {.what = "show your identity in another cluster", .text = "lapse whoami --profile dev", .as = DEV},
+    NO_EXAMPLES,
+};
 const struct cli_command command_whoami = {
-    "whoami", "", 0, 0, "show your name, your cluster and your roles", "Your certificate determines your identity. With --output id, the command prints only your name.", NULL, whoami_examples, cmd_whoami, true, .reads = true};
+    .name = "whoami",
+    .operands = "",
+    .summary = "show your name, your cluster and your roles",
+    .details = "Your certificate determines your identity. With --output id, the command prints only your name.",
+    .examples = whoami_examples,
+    .run = cmd_whoami,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag status_flags[] = {
-    {.name = "voters", .value = "N", .kind = CLI_NUMBER, .fallback = "0", .help = "wait until this many voters are connected, at most --timeout"}, END};
+    {
+        .name = "voters",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .fallback = "0",
+        .help = "wait until this many voters are connected, at most --timeout",
+    },
+    END,
+};
 EXAMPLES(status_examples) = {
-    {"show the leader and the connected nodes", "lapse cluster status", OPERATOR, NULL, 0},
-    {"in a script, wait for three voters before restarting the next node", "lapse cluster status --voters 3 --timeout 5m", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {.what = "show the leader and the connected nodes", .text = "lapse cluster status", .as = OPERATOR},
+    {
+        .what = "in a script, wait for three voters before restarting the next node",
+        .text = "lapse cluster status --voters 3 --timeout 5m",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_status = {
-    "cluster status", "", 0, 0, "show the status of the cluster, as reported by one node", "With --voters, the exit code is 4 if too few voters are connected when the timeout expires.", status_flags, status_examples, cmd_cluster_status, true, .reads = true};
+    .name = "cluster status",
+    .operands = "",
+    .summary = "show the status of the cluster, as reported by one node",
+    .details = "With --voters, the exit code is 4 if too few voters are connected when the timeout expires.",
+    .flags = status_flags,
+    .examples = status_examples,
+    .run = cmd_cluster_status,
+    .remote = true,
+    .reads = true,
+};
 
 EXAMPLES(domains_list_examples) = {
-    {"list the local domains", "lapse cluster domains list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list the local domains", .text = "lapse cluster domains list", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_domains_list = {
-    "cluster domains list", "", 0, 0, "list the local domains, whose users need no domain in their names", NULL, NULL, domains_list_examples, cmd_domains_list, true, .reads = true};
+    .name = "cluster domains list",
+    .operands = "",
+    .summary = "list the local domains, whose users need no domain in their names",
+    .examples = domains_list_examples,
+    .run = cmd_domains_list,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag request_id_flags[] = {REQUEST_ID_FLAG, END};
 EXAMPLES(domains_add_examples) = {
-    {"let users use their email addresses as names", "lapse cluster domains add corp.example", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "let users use their email addresses as names",
+        .text = "lapse cluster domains add corp.example",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_domains_add = {
-    "cluster domains add", "DOMAIN", 1, 1, "add a local domain",
-    "Afterwards, user:dev1, user:dev1@DOMAIN and spiffe://DOMAIN/user/dev1 are the same user. Add two domains only if the same name refers to the same person in both. The command fails while a name in that domain is in use, so add domains before you assign roles. Requires the operator role.",
-    request_id_flags, domains_add_examples, cmd_set_domain, true};
+    .name = "cluster domains add",
+    .operands = "DOMAIN",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "add a local domain",
+    .details = "Afterwards, user:dev1, user:dev1@DOMAIN and spiffe://DOMAIN/user/dev1 are the same user. Add two "
+               "domains only if the same name refers to the same person in both. The command fails while a name in "
+               "that domain is in use, so add domains before you assign roles. Requires the operator role.",
+    .flags = request_id_flags,
+    .examples = domains_add_examples,
+    .run = cmd_set_domain,
+    .remote = true,
+};
 
 EXAMPLES(domains_remove_examples) = {
-    {"remove a mistyped domain", "lapse cluster domains remove corp.example", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "remove a mistyped domain", .text = "lapse cluster domains remove corp.example", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_domains_remove = {
-    "cluster domains remove", "DOMAIN", 1, 1, "remove a local domain",
-    "Afterwards, the domain's users are separate principals, without the roles and grants of user:NAME. This also applies to operators. Requires the operator role and a certificate from another domain.", request_id_flags, domains_remove_examples, cmd_set_domain, true};
+    .name = "cluster domains remove",
+    .operands = "DOMAIN",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "remove a local domain",
+    .details = "Afterwards, the domain's users are separate principals, without the roles and grants of user:NAME. "
+               "This also applies to operators. Requires the operator role and a certificate from another domain.",
+    .flags = request_id_flags,
+    .examples = domains_remove_examples,
+    .run = cmd_set_domain,
+    .remote = true,
+};
 
 static const struct cli_flag roles_list_flags[] = {
-    {.name = "standing", .kind = CLI_SWITCH, .help = "only standing (non-temporary) approvers, operators and auditors, with the owner and expiry of their roles"}, END};
+    {
+        .name = "standing",
+        .kind = CLI_SWITCH,
+        .help = "only standing (non-temporary) approvers, operators and auditors, with the owner and expiry of their "
+                "roles",
+    },
+    END,
+};
 EXAMPLES(roles_list_examples) = {
-    {"list all role bindings", "lapse cluster roles list", OPERATOR, NULL, 0},
-    {"list the standing admin roles and their expiry", "lapse cluster roles list --standing", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list all role bindings", .text = "lapse cluster roles list", .as = OPERATOR},
+    {
+        .what = "list the standing admin roles and their expiry",
+        .text = "lapse cluster roles list --standing",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_roles_list = {
-    "cluster roles list", "", 0, 0, "list all role bindings",
-    "With --standing, EXPIRES is the expiry of the role binding, or the due date of a campaign that requires its certification. To list temporary roles, run: lapse list --resource 'lapse/roles/*'. Requires the operator or auditor role.",
-    roles_list_flags, roles_list_examples, cmd_roles_list, true, .reads = true};
+    .name = "cluster roles list",
+    .operands = "",
+    .summary = "list all role bindings",
+    .details = "With --standing, EXPIRES is the expiry of the role binding, or the due date of a campaign that "
+               "requires its certification. To list temporary roles, run: lapse list --resource 'lapse/roles/*'. "
+               "Requires the operator or auditor role.",
+    .flags = roles_list_flags,
+    .examples = roles_list_examples,
+    .run = cmd_roles_list,
+    .remote = true,
+    .reads = true,
+};
 
 #define ROLES "requester approver operator auditor enforcer prober"
+/* clang-format off */
 #define EXPIRY_FLAGS \
-    {.name = "owner", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the user who is responsible for the approver, operator and auditor roles (default: the current owner, or you)"}, \
-    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .help = "the time at which the approver, operator and auditor roles expire, at most 366 days from now"}, \
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "the time until the approver, operator and auditor roles expire, for example 90d; an alternative to --expires"}, \
+    {.name = "owner", .value = "PRINCIPAL", .kind = CLI_TEXT, \
+     .help = "the user who is responsible for the approver, operator and auditor roles (default: the current " \
+             "owner, or you)"}, \
+    {.name = "expires", .value = "TIME", .kind = CLI_TIME, \
+     .help = "the time at which the approver, operator and auditor roles expire, at most 366 days from now"}, \
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, \
+     .help = "the time until the approver, operator and auditor roles expire, for example 90d; an alternative to " \
+             "--expires"}, \
     REASON_FLAG
+/* clang-format on */
 static const struct cli_flag roles_set_flags[] = {
     {.name = "remove", .kind = CLI_SWITCH, .help = "remove all roles"},
-    {.name = "scope", .value = "RESOURCE,...", .kind = CLI_LIST, .help = "the paths or subtrees for which an enforcer may enforce access (default: all resources)"},
+    {
+        .name = "scope",
+        .value = "RESOURCE,...",
+        .kind = CLI_LIST,
+        .help = "the paths or subtrees for which an enforcer may enforce access (default: all resources)",
+    },
     EXPIRY_FLAGS,
-    YES_FLAG, REQUEST_ID_FLAG, END};
+    YES_FLAG,
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(roles_set_examples) = {
-    {"allow a proxy to enforce access to one subtree", "lapse cluster roles set spiffe://dev.lapse/proxy/edge1 enforcer --scope 'web/*'", OPERATOR, NULL, 0},
-    {"add an auditor for the yearly audit", "lapse cluster roles set user:audit1 auditor --owner user:oncall --duration 60d --yes", OPERATOR, NULL, 0},
-    {"add a team of approvers by prefix, before any of them has logged in", "lapse cluster roles set 'user:lead-*' approver --yes", OPERATOR, NULL, 0},
-    {"remove the roles of a team that was added by prefix", "lapse cluster roles set 'user:lead-*' --remove", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "allow a proxy to enforce access to one subtree",
+        .text = "lapse cluster roles set spiffe://dev.lapse/proxy/edge1 enforcer --scope 'web/*'",
+        .as = OPERATOR,
+    },
+    {
+        .what = "add an auditor for the yearly audit",
+        .text = "lapse cluster roles set user:audit1 auditor --owner user:oncall --duration 60d --yes",
+        .as = OPERATOR,
+    },
+    {
+        .what = "add a team of approvers by prefix, before any of them has logged in",
+        .text = "lapse cluster roles set 'user:lead-*' approver --yes",
+        .as = OPERATOR,
+    },
+    {
+        .what = "remove the roles of a team that was added by prefix",
+        .text = "lapse cluster roles set 'user:lead-*' --remove",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_roles_set = {
-    "cluster roles set", "MEMBER [ROLE...]", 1, 7, "set all roles of a principal",
-    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal does not have to exist yet, but a prefix that matches no principal requires --yes. Users of single sign-on must log in once before they can get any role other than requester. The roles are: " ROLES ". The approver, operator and auditor roles expire after 365 days, unless you specify another expiry. Setting them again without an expiry keeps the current one (lapse cluster roles list --standing). If a user loses the requester role, the user's grants are revoked shortly afterwards, unless the revocation is held for confirmation (lapse lifecycle show). Requires the operator role. A temporary operator can assign and remove only the requester role.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
+    .name = "cluster roles set",
+    .operands = "MEMBER [ROLE...]",
+    .operands_min = 1,
+    .operands_max = 7,
+    .summary = "set all roles of a principal",
+    .details = "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal does not "
+               "have to exist yet, but a prefix that matches no principal requires --yes. Users of single sign-on "
+               "must log in once before they can get any role other than requester. The roles are: " ROLES
+               ". The approver, operator and auditor roles expire after 365 days, unless you specify another expiry. "
+               "Setting them again without an expiry keeps the current one (lapse cluster roles list --standing). If "
+               "a user loses the requester role, the user's grants are revoked shortly afterwards, unless the "
+               "revocation is held for confirmation (lapse lifecycle show). Requires the operator role. A temporary "
+               "operator can assign and remove only the requester role.",
+    .flags = roles_set_flags,
+    .examples = roles_set_examples,
+    .run = cmd_roles_set,
+    .remote = true,
+};
 
 static const struct cli_flag roles_certify_flags[] = {EXPIRY_FLAGS, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_certify_examples) = {
-    {"certify a role for another 180 days", "lapse cluster roles certify user:oncall --duration 180d --reason \"still on call\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "certify a role for another 180 days",
+        .text = "lapse cluster roles certify user:oncall --duration 180d --reason \"still on call\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_roles_certify = {
-    "cluster roles certify", "MEMBER", 1, 1, "certify that an approver, operator or auditor still needs the role",
-    "Sets a new expiry for the role binding, by default in 365 days, and counts as its certification in open campaigns. You cannot certify your own roles. Requires the standing operator role.", roles_certify_flags, roles_certify_examples, cmd_roles_certify, true};
+    .name = "cluster roles certify",
+    .operands = "MEMBER",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "certify that an approver, operator or auditor still needs the role",
+    .details = "Sets a new expiry for the role binding, by default in 365 days, and counts as its certification in "
+               "open campaigns. You cannot certify your own roles. Requires the standing operator role.",
+    .flags = roles_certify_flags,
+    .examples = roles_certify_examples,
+    .run = cmd_roles_certify,
+    .remote = true,
+};
 
 EXAMPLES(register_certificate_examples) = {
-    {"run once with each of the two emergency operator certificates that are kept offline", "lapse cluster register-certificate", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "run once with each of the two emergency operator certificates that are kept offline",
+        .text = "lapse cluster register-certificate",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_register_certificate = {
-    "cluster register-certificate", "", 0, 0, "register the certificate that you keep offline",
-    "Two operators should keep certificates in a safe place, in case single sign-on fails. Run this command once with your offline certificate (--cert and --key). The command tests the certificate, and `lapse cluster status` then shows when it expires. The cluster stores neither the certificate nor its key. Requires the operator role, bound to your name.",
-    request_id_flags, register_certificate_examples, cmd_register_certificate, true};
+    .name = "cluster register-certificate",
+    .operands = "",
+    .summary = "register the certificate that you keep offline",
+    .details = "Two operators should keep certificates in a safe place, in case single sign-on fails. Run this "
+               "command once with your offline certificate (--cert and --key). The command tests the certificate, and "
+               "`lapse cluster status` then shows when it expires. The cluster stores neither the certificate nor its "
+               "key. Requires the operator role, bound to your name.",
+    .flags = request_id_flags,
+    .examples = register_certificate_examples,
+    .run = cmd_register_certificate,
+    .remote = true,
+};
 
 static const struct cli_flag set_time_flags[] = {
-    {.name = "keep-grants", .kind = CLI_SWITCH, .help = "if cluster time is ahead, keep the active grants; they then last longer, by at most the clock error"},
+    {
+        .name = "keep-grants",
+        .kind = CLI_SWITCH,
+        .help = "if cluster time is ahead, keep the active grants; they then last longer, by at most the clock error",
+    },
     {.name = "revoke-grants", .kind = CLI_SWITCH, .help = "if cluster time is ahead, revoke the active grants"},
-    REQUEST_ID_FLAG, END};
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(set_time_examples) = {
-    {"correct the time after the nodes started with wrong clocks; this machine's clock must be correct", "lapse cluster set-time now", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {
+        .what = "correct the time after the nodes started with wrong clocks; this machine's clock must be correct",
+        .text = "lapse cluster set-time now",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_set_time = {
-    "cluster set-time", "TIME", 1, 1, "correct the cluster's time",
-    "TIME is \"now\" (this machine's clock) or a time like 2026-01-31T18:00:00Z, within a day of that clock. `lapse cluster status` shows the current cluster time.\n\nCluster time never moves backwards. If it is ahead, it runs at half speed until it is correct. Grants that are requested during that period have their normal duration. Grants that are already active last longer than planned, by at most the time difference, so you must choose whether to keep or revoke them. Cluster time can be set forward only while it is unverified, which happens when all nodes' machines have rebooted with wrong clocks. Requires the operator role.",
-    set_time_flags, set_time_examples, cmd_set_time, true};
+    .name = "cluster set-time",
+    .operands = "TIME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "correct the cluster's time",
+    .details = "TIME is \"now\" (this machine's clock) or a time like 2026-01-31T18:00:00Z, within a day of that "
+               "clock. `lapse cluster status` shows the current cluster time.\n\n"
+               "Cluster time never moves backwards. If it is ahead, it runs at half speed until it is correct. Grants "
+               "that are requested during that period have their normal duration. Grants that are already active last "
+               "longer than planned, by at most the time difference, so you must choose whether to keep or revoke "
+               "them. Cluster time can be set forward only while it is unverified, which happens when all nodes' "
+               "machines have rebooted with wrong clocks. Requires the operator role.",
+    .flags = set_time_flags,
+    .examples = set_time_examples,
+    .run = cmd_set_time,
+    .remote = true,
+};
 
 EXAMPLES(transfer_examples) = {
-    {"transfer leadership to node 2 before maintenance of the leader", "lapse cluster transfer 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {
+        .what = "transfer leadership to node 2 before maintenance of the leader",
+        .text = "lapse cluster transfer 2",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_transfer = {
-    "cluster transfer", "[NODE-ID]", 0, 1, "transfer leadership to another node", "Without NODE-ID, leadership goes to a preferred voter, or else to any voter that is up to date. After a transfer, `lapse cluster prefer` is suspended for ten minutes, or until the old leader is stopped. Requires the operator role.", NULL, transfer_examples, cmd_transfer, true};
+    .name = "cluster transfer",
+    .operands = "[NODE-ID]",
+    .operands_max = 1,
+    .summary = "transfer leadership to another node",
+    .details = "Without NODE-ID, leadership goes to a preferred voter, or else to any voter that is up to date. After "
+               "a transfer, `lapse cluster prefer` is suspended for ten minutes, or until the old leader is stopped. "
+               "Requires the operator role.",
+    .examples = transfer_examples,
+    .run = cmd_transfer,
+    .remote = true,
+};
 
 static const struct cli_flag prefer_flags[] = {
-    {.name = "clear", .kind = CLI_SWITCH, .help = "clear the list of preferred leaders; the current leader remains the leader"},
-    REQUEST_ID_FLAG, END};
+    {
+        .name = "clear",
+        .kind = CLI_SWITCH,
+        .help = "clear the list of preferred leaders; the current leader remains the leader",
+    },
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(prefer_examples) = {
-    {"prefer node 1 as the leader, because most users are close to it", "lapse cluster prefer 1", OPERATOR, NULL, 0},
-    {"clear the preference", "lapse cluster prefer --clear", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "prefer node 1 as the leader, because most users are close to it",
+        .text = "lapse cluster prefer 1",
+        .as = OPERATOR,
+    },
+    {.what = "clear the preference", .text = "lapse cluster prefer --clear", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_prefer = {
-    "cluster prefer", "[NODE-ID...]", 0, LIMIT_PEERS, "set the preferred leaders",
-    "List the most preferred node first. A leader transfers leadership to a node that precedes it in the list, after that node has been healthy and up to date for three seconds. While no preferred node is available, any other node can be the leader. The preference is suspended during an upgrade and after `lapse cluster transfer`; set it again to resume it. `lapse cluster status` shows the preference. Requires the operator role.", prefer_flags, prefer_examples, cmd_prefer, true};
+    .name = "cluster prefer",
+    .operands = "[NODE-ID...]",
+    .operands_max = LIMIT_PEERS,
+    .summary = "set the preferred leaders",
+    .details = "List the most preferred node first. A leader transfers leadership to a node that precedes it in the "
+               "list, after that node has been healthy and up to date for three seconds. While no preferred node is "
+               "available, any other node can be the leader. The preference is suspended during an upgrade and after "
+               "`lapse cluster transfer`; set it again to resume it. `lapse cluster status` shows the preference. "
+               "Requires the operator role.",
+    .flags = prefer_flags,
+    .examples = prefer_examples,
+    .run = cmd_prefer,
+    .remote = true,
+};
 
 EXAMPLES(add_node_examples) = {
-    {"add a node that was created with `lapsed join`, using the address of its peer port", "lapse cluster add-node 4 lapse4.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {
+        .what = "add a node that was created with `lapsed join`, using the address of its peer port",
+        .text = "lapse cluster add-node 4 lapse4.example.org:7401",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_add_node = {
-    "cluster add-node", "NODE-ID HOST:PORT", 2, 2, "add a node to the cluster", "First create the node with `lapsed join` and start it. The node catches up and then becomes a voter automatically. The command exits with code 9 if the node does not connect within --timeout; the node then remains a member. The id of a removed node must not be reused. Requires the standing operator role.", NULL, add_node_examples, cmd_add_node, true};
+    .name = "cluster add-node",
+    .operands = "NODE-ID HOST:PORT",
+    .operands_min = 2,
+    .operands_max = 2,
+    .summary = "add a node to the cluster",
+    .details = "First create the node with `lapsed join` and start it. The node catches up and then becomes a voter "
+               "automatically. The command exits with code 9 if the node does not connect within --timeout; the node "
+               "then remains a member. The id of a removed node must not be reused. Requires the standing operator "
+               "role.",
+    .examples = add_node_examples,
+    .run = cmd_add_node,
+    .remote = true,
+};
 
 EXAMPLES(set_address_examples) = {
-    {"move node 2 to another machine or port", "lapse cluster set-address 2 lapse2b.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {
+        .what = "move node 2 to another machine or port",
+        .text = "lapse cluster set-address 2 lapse2b.example.org:7401",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_set_address = {
-    "cluster set-address", "NODE-ID HOST:PORT", 2, 2, "change a node's address", "Specify the address at which the other nodes reach the node's peer port. Stop the node, set the address, and then start the node at the new address with its data directory and the new listen.peer. The other nodes keep running. Requires the standing operator role.", NULL, set_address_examples, cmd_add_node, true};
+    .name = "cluster set-address",
+    .operands = "NODE-ID HOST:PORT",
+    .operands_min = 2,
+    .operands_max = 2,
+    .summary = "change a node's address",
+    .details = "Specify the address at which the other nodes reach the node's peer port. Stop the node, set the "
+               "address, and then start the node at the new address with its data directory and the new listen.peer. "
+               "The other nodes keep running. Requires the standing operator role.",
+    .examples = set_address_examples,
+    .run = cmd_add_node,
+    .remote = true,
+};
 
 EXAMPLES(remove_node_examples) = {
-    {"remove a node whose disk is lost", "lapse cluster remove-node 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {.what = "remove a node whose disk is lost", .text = "lapse cluster remove-node 2", .as = OPERATOR, .exit = -1},
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_remove_node = {
-    "cluster remove-node", "NODE-ID", 1, 1, "permanently remove a node from the cluster", "The command waits until the removal is committed, for at most --timeout. Clients then reject the node, and certificates from its login signer become invalid. Never add a node with the same ID, because that makes the old certificate and signer valid again. Requires the standing operator role.", NULL, remove_node_examples, cmd_remove_node, true};
-/* clang-format on */
+    .name = "cluster remove-node",
+    .operands = "NODE-ID",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "permanently remove a node from the cluster",
+    .details = "The command waits until the removal is committed, for at most --timeout. Clients then reject the "
+               "node, and certificates from its login signer become invalid. Never add a node with the same ID, "
+               "because that makes the old certificate and signer valid again. Requires the standing operator role.",
+    .examples = remove_node_examples,
+    .run = cmd_remove_node,
+    .remote = true,
+};

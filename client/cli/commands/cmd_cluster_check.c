@@ -143,16 +143,48 @@ static int cmd_cluster_check(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag check_flags[] = {
-    {.name = "login", .value = "HOST:PORT,...", .kind = CLI_LIST, .help = "login ports to check, in addition to those of the deployment plan in DIR"},
-    {.name = "scrape", .value = "FILE", .kind = CLI_FILE, .help = "scrape the targets of the lapse-* jobs in this prometheus.yml (default: the file in DIR)"},
-    {.name = "strict", .kind = CLI_SWITCH, .help = "also exit with code 1 if there is a warning"}, END};
+    {
+        .name = "login",
+        .value = "HOST:PORT,...",
+        .kind = CLI_LIST,
+        .help = "login ports to check, in addition to those of the deployment plan in DIR",
+    },
+    {
+        .name = "scrape",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "scrape the targets of the lapse-* jobs in this prometheus.yml (default: the file in DIR)",
+    },
+    {.name = "strict", .kind = CLI_SWITCH, .help = "also exit with code 1 if there is a warning"},
+    END,
+};
 EXAMPLES(check_examples) = {
-    {"check the health of the cluster", "lapse cluster check", OPERATOR, NULL, 0},
-    {"in a nightly job, also check the login ports and scrape targets of a plan", "lapse cluster check prod/ --strict", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {.what = "check the health of the cluster", .text = "lapse cluster check", .as = OPERATOR},
+    {
+        .what = "in a nightly job, also check the login ports and scrape targets of a plan",
+        .text = "lapse cluster check prod/ --strict",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_check = {
-    "cluster check", "[DIR]", 0, 1, "check the nodes, ports, clocks, certificates, logins, backups and monitoring",
-    "Checks each of your endpoints and each other member separately: quorum reads, connections to peers, the clock, certificate expiry and the version. Each node that has a login port contacts each issuer. The command also writes a backup to an unnamed temporary file in /tmp, and restores it into memory if lapsed is installed on this machine. The nodes do not record this test as a backup. If DIR is the directory of a plan, the plan's login ports and scrape targets are checked, too.\n\nEach result is ok, a warning or a failure. Warnings and failures include a remedy. With --output json, each result is one line with the fields check, target, result, found and remedy. The exit code is 0 if nothing failed, 4 if no node responds, and 1 otherwise. --timeout applies to each call. The command changes nothing. Requires the operator role.",
-    check_flags, check_examples, cmd_cluster_check, true};
-/* clang-format on */
+    .name = "cluster check",
+    .operands = "[DIR]",
+    .operands_max = 1,
+    .summary = "check the nodes, ports, clocks, certificates, logins, backups and monitoring",
+    .details = "Checks each of your endpoints and each other member separately: quorum reads, connections to peers, "
+               "the clock, certificate expiry and the version. Each node that has a login port contacts each issuer. "
+               "The command also writes a backup to an unnamed temporary file in /tmp, and restores it into memory if "
+               "lapsed is installed on this machine. The nodes do not record this test as a backup. If DIR is the "
+               "directory of a plan, the plan's login ports and scrape targets are checked, too.\n\n"
+               "Each result is ok, a warning or a failure. Warnings and failures include a remedy. With --output "
+               "json, each result is one line with the fields check, target, result, found and remedy. The exit code "
+               "is 0 if nothing failed, 4 if no node responds, and 1 otherwise. --timeout applies to each call. The "
+               "command changes nothing. Requires the operator role.",
+    .flags = check_flags,
+    .examples = check_examples,
+    .run = cmd_cluster_check,
+    .remote = true,
+};

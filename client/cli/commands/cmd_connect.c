@@ -208,22 +208,81 @@ static int cmd_connect(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag connect_flags[] = {
-    {.name = "action", .value = "ACTION", .kind = CLI_TEXT, .help = "the action, for example read; required if you may request several actions"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long you need the access; required if you have no grant yet"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "why you need the access; required if you have no grant yet"},
+    {
+        .name = "action",
+        .value = "ACTION",
+        .kind = CLI_TEXT,
+        .help = "the action, for example read; required if you may request several actions",
+    },
+    {
+        .name = "duration",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "how long you need the access; required if you have no grant yet",
+    },
+    {
+        .name = "reason",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .help = "why you need the access; required if you have no grant yet",
+    },
     ACCESS_FLAGS,
     YES_FLAG,
-    {.name = "listen", .value = "PORT", .kind = CLI_NUMBER, .help = "for clients other than psql: listen on this local port (0: any free one) and print a password"},
-    END};
+    {
+        .name = "listen",
+        .value = "PORT",
+        .kind = CLI_NUMBER,
+        .help = "for clients other than psql: listen on this local port (0: any free one) and print a password",
+    },
+    END,
+};
 EXAMPLES(connect_examples) = {
-    {"list the databases that you may open, with the maximum duration and the approvers", "lapse connect", DEV, NULL, 0},
-    {"open psql for 15 minutes", "lapse connect db/prod/orders --action read --duration 15m --reason \"order 4711 hangs\"", DEV, NULL, -1},
-    {"run one query", "lapse connect db/prod/orders --action read --duration 5m --reason \"order 4711 hangs\" -- -c \"SELECT * FROM orders WHERE id = 4711\"", DEV, NULL, -1},
-    {"listen on a local port for a client such as DBeaver or DataGrip", "lapse connect db/prod/orders --action read --listen 5432", DEV, NULL, -1}, NO_EXAMPLES};
+    {
+        .what = "list the databases that you may open, with the maximum duration and the approvers",
+        .text = "lapse connect",
+        .as = DEV,
+    },
+    {
+        .what = "open psql for 15 minutes",
+        .text = "lapse connect db/prod/orders --action read --duration 15m --reason \"order 4711 hangs\"",
+        .as = DEV,
+        .exit = -1,
+    },
+    {
+        .what = "run one query",
+        .text = "lapse connect db/prod/orders --action read --duration 5m --reason \"order 4711 hangs\" -- -c "
+                "\"SELECT * FROM orders WHERE id = 4711\"",
+        .as = DEV,
+        .exit = -1,
+    },
+    {
+        .what = "listen on a local port for a client such as DBeaver or DataGrip",
+        .text = "lapse connect db/prod/orders --action read --listen 5432",
+        .as = DEV,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_connect = {
-    "connect", "[RESOURCE] [-- PSQL-ARGUMENT...]", 0, 1, "connect to a database with a grant, or list the databases that you may open",
-    "Without RESOURCE, the command lists the databases and actions that you have access to or may request.\n\nIf you have an active grant for the resource and action, the command uses it and leaves it active. Otherwise the command requests a grant as `lapse run` does, and waits for the approval. It completes that grant when the last of your commands on this machine that use it exits. psql connects through the proxy with your certificate, so you need no password and no address. The connection is valid for this resource only. Switching to another database (\\c) or user is rejected, and the error shows the command to use instead.\n\nThe exit code is that of psql, or 9 if psql succeeded but the grant could not be released. If access is denied, psql does not start and the exit code is 2, or 5 if the request ended in another way. If no proxy serves the resource or the action, no request is sent and the exit code is 3.",
-    connect_flags, connect_examples, cmd_connect, true, .program = true};
-/* clang-format on */
+    .name = "connect",
+    .operands = "[RESOURCE] [-- PSQL-ARGUMENT...]",
+    .operands_max = 1,
+    .summary = "connect to a database with a grant, or list the databases that you may open",
+    .details = "Without RESOURCE, the command lists the databases and actions that you have access to or may "
+               "request.\n\n"
+               "If you have an active grant for the resource and action, the command uses it and leaves it active. "
+               "Otherwise the command requests a grant as `lapse run` does, and waits for the approval. It completes "
+               "that grant when the last of your commands on this machine that use it exits. psql connects through "
+               "the proxy with your certificate, so you need no password and no address. The connection is valid for "
+               "this resource only. Switching to another database (\\c) or user is rejected, and the error shows the "
+               "command to use instead.\n\n"
+               "The exit code is that of psql, or 9 if psql succeeded but the grant could not be released. If access "
+               "is denied, psql does not start and the exit code is 2, or 5 if the request ended in another way. If "
+               "no proxy serves the resource or the action, no request is sent and the exit code is 3.",
+    .flags = connect_flags,
+    .examples = connect_examples,
+    .run = cmd_connect,
+    .remote = true,
+    .program = true,
+};

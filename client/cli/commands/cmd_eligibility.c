@@ -171,64 +171,237 @@ static int cmd_campaign_list(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag eligibility_put_flags[] = {
-    {.name = "member", .value = "PRINCIPAL", .kind = CLI_TEXT, .required = true, .help = "the eligible principal, or a prefix of principals that ends in an asterisk"},
-    {.name = "resource", .value = "RESOURCE,...", .kind = CLI_LIST, .required = true, .help = "the resources that the member may request: paths, subtrees like db/prod/*, or *; at most 8"},
-    {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .help = "the actions that the member may request (default: any)"},
-    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "the time at which the eligibility expires, at most a year from now"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why the member needs the eligibility"},
-    YES_FLAG, REQUEST_ID_FLAG, END};
+    {
+        .name = "member",
+        .value = "PRINCIPAL",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "the eligible principal, or a prefix of principals that ends in an asterisk",
+    },
+    {
+        .name = "resource",
+        .value = "RESOURCE,...",
+        .kind = CLI_LIST,
+        .required = true,
+        .help = "the resources that the member may request: paths, subtrees like db/prod/*, or *; at most 8",
+    },
+    {
+        .name = "action",
+        .value = "ACTION,...",
+        .kind = CLI_LIST,
+        .help = "the actions that the member may request (default: any)",
+    },
+    {
+        .name = "expires",
+        .value = "TIME",
+        .kind = CLI_TIME,
+        .required = true,
+        .help = "the time at which the eligibility expires, at most a year from now",
+    },
+    {
+        .name = "reason",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "why the member needs the eligibility",
+    },
+    YES_FLAG,
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(eligibility_put_examples) = {
-    {"allow a developer to request one database for 90 days",
-     "lapse eligibility put orders-dev1 --member user:dev1 --resource 'db/prod/orders/*' --action read,connect --expires +90d --reason \"on call for orders\"", OPERATOR, NULL, 0},
-    {"allow all principals whose names start with a prefix to request access",
-     "lapse eligibility put deployers --member 'spiffe://dev.lapse/ci/*' --resource 'k8s/prod/*' --expires +30d --reason \"release pipeline\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "allow a developer to request one database for 90 days",
+        .text = "lapse eligibility put orders-dev1 --member user:dev1 --resource 'db/prod/orders/*' --action "
+                "read,connect --expires +90d --reason \"on call for orders\"",
+        .as = OPERATOR,
+    },
+    {
+        .what = "allow all principals whose names start with a prefix to request access",
+        .text = "lapse eligibility put deployers --member 'spiffe://dev.lapse/ci/*' --resource 'k8s/prod/*' --expires "
+                "+30d --reason \"release pipeline\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_eligibility_put = {
-    "eligibility put", "NAME", 1, 1, "allow a principal to request access, for a limited time", "A policy rule with `eligibility` allows requests only from eligible principals. The command replaces an entry with the same name. You cannot make yourself eligible. Requires the operator role.",
-    eligibility_put_flags, eligibility_put_examples, cmd_eligibility_put, true};
+    .name = "eligibility put",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "allow a principal to request access, for a limited time",
+    .details = "A policy rule with `eligibility` allows requests only from eligible principals. The command replaces "
+               "an entry with the same name. You cannot make yourself eligible. Requires the operator role.",
+    .flags = eligibility_put_flags,
+    .examples = eligibility_put_examples,
+    .run = cmd_eligibility_put,
+    .remote = true,
+};
 
-#define PREFIX_FLAG {.name = "prefix", .value = "NAME", .kind = CLI_TEXT, .help = "only names that begin with this prefix"}
+#define PREFIX_FLAG                                                                                                    \
+    {.name = "prefix", .value = "NAME", .kind = CLI_TEXT, .help = "only names that begin with this prefix"}
 static const struct cli_flag prefix_flags[] = {PREFIX_FLAG, END};
 EXAMPLES(eligibility_list_examples) = {
-    {"list all eligibility, with its expiry and last use", "lapse eligibility list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list all eligibility, with its expiry and last use", .text = "lapse eligibility list", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_eligibility_list = {
-    "eligibility list", "", 0, 0, "list the principals that may request access, with their resources and expiry", "Requires the operator or auditor role.", prefix_flags, eligibility_list_examples, cmd_eligibility_list, true, .reads = true};
+    .name = "eligibility list",
+    .operands = "",
+    .summary = "list the principals that may request access, with their resources and expiry",
+    .details = "Requires the operator or auditor role.",
+    .flags = prefix_flags,
+    .examples = eligibility_list_examples,
+    .run = cmd_eligibility_list,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag eligibility_certify_flags[] = {
-    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "the new expiry, at most a year from now"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "why the eligibility is still needed; replaces its previous reason"},
-    REQUEST_ID_FLAG, END};
+    {
+        .name = "expires",
+        .value = "TIME",
+        .kind = CLI_TIME,
+        .required = true,
+        .help = "the new expiry, at most a year from now",
+    },
+    {
+        .name = "reason",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .help = "why the eligibility is still needed; replaces its previous reason",
+    },
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(eligibility_certify_examples) = {
-    {"extend an eligibility for another 90 days", "lapse eligibility certify deployers --expires +90d --reason \"still releasing\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "extend an eligibility for another 90 days",
+        .text = "lapse eligibility certify deployers --expires +90d --reason \"still releasing\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_eligibility_certify = {
-    "eligibility certify", "NAME", 1, 1, "certify that eligibility is still needed, and extend it", "You cannot certify your own eligibility. Requires the operator role.", eligibility_certify_flags, eligibility_certify_examples, cmd_eligibility_certify, true};
+    .name = "eligibility certify",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "certify that eligibility is still needed, and extend it",
+    .details = "You cannot certify your own eligibility. Requires the operator role.",
+    .flags = eligibility_certify_flags,
+    .examples = eligibility_certify_examples,
+    .run = cmd_eligibility_certify,
+    .remote = true,
+};
 
 EXAMPLES(eligibility_remove_examples) = {
-    {"remove an eligibility that is no longer needed", "lapse eligibility remove orders-dev1 --reason \"moved to another team\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "remove an eligibility that is no longer needed",
+        .text = "lapse eligibility remove orders-dev1 --reason \"moved to another team\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_eligibility_remove = {
-    "eligibility remove", "NAME", 1, 1, "remove an eligibility", "Grants that were requested with this eligibility are revoked shortly afterwards, unless something else allows them or the revocation is held for confirmation (lapse lifecycle show). Requires the operator role.", reason_flags, eligibility_remove_examples, cmd_end, true};
+    .name = "eligibility remove",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "remove an eligibility",
+    .details = "Grants that were requested with this eligibility are revoked shortly afterwards, unless something "
+               "else allows them or the revocation is held for confirmation (lapse lifecycle show). Requires the "
+               "operator role.",
+    .flags = reason_flags,
+    .examples = eligibility_remove_examples,
+    .run = cmd_end,
+    .remote = true,
+};
 
 static const struct cli_flag campaign_start_flags[] = {
-    {.name = "due", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "eligibility that is not certified by this time is removed"},
-    {.name = "member", .value = "PRINCIPAL,...", .kind = CLI_LIST, .help = "only eligibility of these members or prefixes; at most 8"},
-    {.name = "resource", .value = "RESOURCE,...", .kind = CLI_LIST, .help = "only eligibility for resources within these paths; at most 8"},
-    REASON_FLAG, REQUEST_ID_FLAG, END};
+    {
+        .name = "due",
+        .value = "TIME",
+        .kind = CLI_TIME,
+        .required = true,
+        .help = "eligibility that is not certified by this time is removed",
+    },
+    {
+        .name = "member",
+        .value = "PRINCIPAL,...",
+        .kind = CLI_LIST,
+        .help = "only eligibility of these members or prefixes; at most 8",
+    },
+    {
+        .name = "resource",
+        .value = "RESOURCE,...",
+        .kind = CLI_LIST,
+        .help = "only eligibility for resources within these paths; at most 8",
+    },
+    REASON_FLAG,
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(campaign_start_examples) = {
-    {"remove the eligibility that is not certified within two weeks",
-     "lapse campaign start 2026-q1 --due +14d --resource 'k8s/prod/*' --reason \"quarterly recertification\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "remove the eligibility that is not certified within two weeks",
+        .text = "lapse campaign start 2026-q1 --due +14d --resource 'k8s/prod/*' --reason \"quarterly "
+                "recertification\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_campaign_start = {
-    "campaign start", "NAME", 1, 1, "start a recertification campaign, which removes eligibility that is not certified in time", "An eligibility in the campaign's scope is removed if it existed when the campaign started and is not certified by --due. The eligibility of a prefix is in scope if one --member covers the entire prefix. The same rules apply to standing approvers, operators and auditors, whose resources are lapse/roles/NAME. Requires the standing operator role.",
-    campaign_start_flags, campaign_start_examples, cmd_campaign_start, true};
+    .name = "campaign start",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "start a recertification campaign, which removes eligibility that is not certified in time",
+    .details = "An eligibility in the campaign's scope is removed if it existed when the campaign started and is not "
+               "certified by --due. The eligibility of a prefix is in scope if one --member covers the entire prefix. "
+               "The same rules apply to standing approvers, operators and auditors, whose resources are "
+               "lapse/roles/NAME. Requires the standing operator role.",
+    .flags = campaign_start_flags,
+    .examples = campaign_start_examples,
+    .run = cmd_campaign_start,
+    .remote = true,
+};
 
 EXAMPLES(campaign_list_examples) = {
-    {"list the open campaigns", "lapse campaign list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list the open campaigns", .text = "lapse campaign list", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_campaign_list = {
-    "campaign list", "", 0, 0, "list the open campaigns", "Requires the operator or auditor role.", prefix_flags, campaign_list_examples, cmd_campaign_list, true, .reads = true};
+    .name = "campaign list",
+    .operands = "",
+    .summary = "list the open campaigns",
+    .details = "Requires the operator or auditor role.",
+    .flags = prefix_flags,
+    .examples = campaign_list_examples,
+    .run = cmd_campaign_list,
+    .remote = true,
+    .reads = true,
+};
 
 EXAMPLES(campaign_close_examples) = {
-    {"close a campaign that was started by mistake", "lapse campaign close 2026-q1 --reason \"begun by mistake\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "close a campaign that was started by mistake",
+        .text = "lapse campaign close 2026-q1 --reason \"begun by mistake\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_campaign_close = {
-    "campaign close", "NAME", 1, 1, "close a campaign early, without removing any eligibility", "Requires the operator role.", reason_flags, campaign_close_examples, cmd_end, true};
-/* clang-format on */
+    .name = "campaign close",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "close a campaign early, without removing any eligibility",
+    .details = "Requires the operator role.",
+    .flags = reason_flags,
+    .examples = campaign_close_examples,
+    .run = cmd_end,
+    .remote = true,
+};

@@ -299,33 +299,136 @@ static int cmd_points(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag revoke_flags[] = {
-    REASON_FLAG, UNTIL_FLAG, WAIT_FLAG,
-    {.name = "progress", .kind = CLI_SWITCH, .help = "show which enforcement points have confirmed, and which have not yet"},
-    REQUEST_ID_FLAG, FILTER_FLAGS, END};
+    REASON_FLAG,
+    UNTIL_FLAG,
+    WAIT_FLAG,
+    {
+        .name = "progress",
+        .kind = CLI_SWITCH,
+        .help = "show which enforcement points have confirmed, and which have not yet",
+    },
+    REQUEST_ID_FLAG,
+    FILTER_FLAGS,
+    END,
+};
 EXAMPLES(revoke_examples) = {
-    {"revoke a grant, and wait until no enforcement point allows it", "lapse revoke $GRANT --reason \"laptop lost\"", OPERATOR, "ACTIVE", 0},
-    {"revoke a grant, and show the points as they confirm", "lapse revoke $GRANT --reason \"laptop lost\" --progress", OPERATOR, "ACTIVE", 0},
-    {"revoke a grant, and wait only for the commit", "lapse revoke $GRANT --until committed", OPERATOR, "ACTIVE", 0},
-    {"revoke all grants of a user who changes teams", "lapse revoke --person user:dev1 --reason \"moved to another team\"", OPERATOR, "ACTIVE", 0},
-    {"revoke all grants below db/prod for one ticket", "lapse revoke --resource 'db/prod/*' --ticket INC-1 --reason \"incident closed\"", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
+    {
+        .what = "revoke a grant, and wait until no enforcement point allows it",
+        .text = "lapse revoke $GRANT --reason \"laptop lost\"",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+    },
+    {
+        .what = "revoke a grant, and show the points as they confirm",
+        .text = "lapse revoke $GRANT --reason \"laptop lost\" --progress",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+    },
+    {
+        .what = "revoke a grant, and wait only for the commit",
+        .text = "lapse revoke $GRANT --until committed",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+    },
+    {
+        .what = "revoke all grants of a user who changes teams",
+        .text = "lapse revoke --person user:dev1 --reason \"moved to another team\"",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+    },
+    {
+        .what = "revoke all grants below db/prod for one ticket",
+        .text = "lapse revoke --resource 'db/prod/*' --ticket INC-1 --reason \"incident closed\"",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_revoke = {
-    "revoke", "[" GRANT_ID "]", 0, 1, "revoke a grant, a task, or all matching grants, and terminate their sessions",
-    "Operators, the grant's approvers and its requester may revoke a grant. The grants that extend it, or that it extends, are revoked too. A task has the id of its first grant. Revoking that id revokes all grants of the AI agent and its helpers, and blocks further requests in the task. The command returns when every enforcement point in scope either denies the grant and has terminated its sessions, or has provably lost its lease.\n\nWithout GRANT-ID, the command revokes, in one step, all live grants and requests that match all the given flags. At least one flag other than --state is required. Grants that are requested later are not affected. This form requires the operator role, and the exit code is 6 if nothing matches.\n\nThe exit code is 4 if --timeout expires. If the message contains PENDING, the grant is revoked, but the named points have not confirmed yet, and the cluster keeps retrying. Any other message means that no node responded, and the grant may not be revoked. For ten minutes, you can retry the command with the same --request-id to get the current result. After that, use `lapse barrier`.\n\nThe exit code is 5 if a point failed to terminate a session. It is 7 if new access is denied, but existing sessions may be open at a point that is absent, can only request cancellation, or only checks access. In both cases the command prints the matching exposures (see `lapse exposures`); with --wait it first waits for their resolution. If the only exposures belong to points that have restarted, the command waits up to 2 seconds for their scans. `lapse sessions --terminated-by` shows the outcome of each tool call to an MCP server.",
-    revoke_flags, revoke_examples, cmd_revoke, true};
+    .name = "revoke",
+    .operands = "[" GRANT_ID "]",
+    .operands_max = 1,
+    .summary = "revoke a grant, a task, or all matching grants, and terminate their sessions",
+    .details = "Operators, the grant's approvers and its requester may revoke a grant. The grants that extend it, or "
+               "that it extends, are revoked too. A task has the id of its first grant. Revoking that id revokes all "
+               "grants of the AI agent and its helpers, and blocks further requests in the task. The command returns "
+               "when every enforcement point in scope either denies the grant and has terminated its sessions, or has "
+               "provably lost its lease.\n\n"
+               "Without GRANT-ID, the command revokes, in one step, all live grants and requests that match all the "
+               "given flags. At least one flag other than --state is required. Grants that are requested later are "
+               "not affected. This form requires the operator role, and the exit code is 6 if nothing matches.\n\n"
+               "The exit code is 4 if --timeout expires. If the message contains PENDING, the grant is revoked, but "
+               "the named points have not confirmed yet, and the cluster keeps retrying. Any other message means that "
+               "no node responded, and the grant may not be revoked. For ten minutes, you can retry the command with "
+               "the same --request-id to get the current result. After that, use `lapse barrier`.\n\n"
+               "The exit code is 5 if a point failed to terminate a session. It is 7 if new access is denied, but "
+               "existing sessions may be open at a point that is absent, can only request cancellation, or only "
+               "checks access. In both cases the command prints the matching exposures (see `lapse exposures`); with "
+               "--wait it first waits for their resolution. If the only exposures belong to points that have "
+               "restarted, the command waits up to 2 seconds for their scans. `lapse sessions --terminated-by` shows "
+               "the outcome of each tool call to an MCP server.",
+    .flags = revoke_flags,
+    .examples = revoke_examples,
+    .run = cmd_revoke,
+    .remote = true,
+};
 
 static const struct cli_flag barrier_flags[] = {
-    {.name = "wait", .kind = CLI_SWITCH, .help = "wait up to --timeout until all points have confirmed and the matching exposures are resolved"}, END};
+    {
+        .name = "wait",
+        .kind = CLI_SWITCH,
+        .help = "wait up to --timeout until all points have confirmed and the matching exposures are resolved",
+    },
+    END,
+};
 EXAMPLES(barrier_examples) = {
-    {"show when each enforcement point stopped allowing a grant", "lapse barrier $GRANT", OPERATOR, "REVOKED", 0},
-    {"check that a disabled user's sessions were terminated (exit code 3 if the user is not disabled)", "lapse barrier user:dev1", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {
+        .what = "show when each enforcement point stopped allowing a grant",
+        .text = "lapse barrier $GRANT",
+        .as = OPERATOR,
+        .grant = "REVOKED",
+    },
+    {
+        .what = "check that a disabled user's sessions were terminated (exit code 3 if the user is not disabled)",
+        .text = "lapse barrier user:dev1",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_barrier = {
-    "barrier", "GRANT-ID|REVISION|PRINCIPAL", 1, 1, "show the progress of a revocation, with each enforcement point's receipt", "Specify a grant to see its latest revocation, or the revision that `lapse revoke` printed. Operators and auditors can also specify a user whom an identity provider has disabled. The exit code is 0 if the outcome is ENFORCED, 5 if it is PENDING or FAILED, and 7 if it is NOT ENDED. The outcome changes to ENFORCED when all matching exposures are resolved. The command then shows any attestation on which that outcome depends.",
-    barrier_flags, barrier_examples, cmd_barrier, true, .reads = true};
+    .name = "barrier",
+    .operands = "GRANT-ID|REVISION|PRINCIPAL",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "show the progress of a revocation, with each enforcement point's receipt",
+    .details = "Specify a grant to see its latest revocation, or the revision that `lapse revoke` printed. Operators "
+               "and auditors can also specify a user whom an identity provider has disabled. The exit code is 0 if "
+               "the outcome is ENFORCED, 5 if it is PENDING or FAILED, and 7 if it is NOT ENDED. The outcome changes "
+               "to ENFORCED when all matching exposures are resolved. The command then shows any attestation on which "
+               "that outcome depends.",
+    .flags = barrier_flags,
+    .examples = barrier_examples,
+    .run = cmd_barrier,
+    .remote = true,
+    .reads = true,
+};
 
 EXAMPLES(points_examples) = {
-    {"list the enforcement points and their scopes", "lapse points", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list the enforcement points and their scopes", .text = "lapse points", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_points = {
-    "points", "", 0, 0, "list the registered enforcement points", "TERMINATION shows whether a point terminates sessions when their grant ends: none (it only checks access), while-running (as long as the point is running), always (no session can outlive the point), or cancel-only (it can only request cancellation). A point that has stopped or lost its lease is listed as absent for as long as it has an exposure. Requires the operator or auditor role.", NULL, points_examples, cmd_points, true, .reads = true};
-/* clang-format on */
+    .name = "points",
+    .operands = "",
+    .summary = "list the registered enforcement points",
+    .details = "TERMINATION shows whether a point terminates sessions when their grant ends: none (it only checks "
+               "access), while-running (as long as the point is running), always (no session can outlive the point), "
+               "or cancel-only (it can only request cancellation). A point that has stopped or lost its lease is "
+               "listed as absent for as long as it has an exposure. Requires the operator or auditor role.",
+    .examples = points_examples,
+    .run = cmd_points,
+    .remote = true,
+    .reads = true,
+};

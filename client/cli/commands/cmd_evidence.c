@@ -269,13 +269,44 @@ static int cmd_evidence(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag evidence_flags[] = {DOCUMENT_FLAG, EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
 EXAMPLES(evidence_examples) = {
-    {"show the request, approvals, use and end of a grant", "lapse evidence $GRANT", OPERATOR, "REVOKED", 0},
-    {"create an HTML page for an auditor", "lapse evidence $GRANT --format html >evidence.html", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {
+        .what = "show the request, approvals, use and end of a grant",
+        .text = "lapse evidence $GRANT",
+        .as = OPERATOR,
+        .grant = "REVOKED",
+    },
+    {
+        .what = "create an HTML page for an auditor",
+        .text = "lapse evidence $GRANT --format html >evidence.html",
+        .as = OPERATOR,
+        .grant = "REVOKED",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_evidence = {
-    "evidence", GRANT_ID, 1, 1, "show the complete history of a grant or task, with proof",
-    "Shows the grant's request, reason, policy, approvals, uses, sessions, end, receipts, exposures and review. The command also reports whether any record is missing, and whether the records pass verification. For a task, which has the id of its first grant, it shows one timeline of all the task's grants. The timeline includes the AI agent, its responsible person, its login claims, each tool call, and the requests that were rejected or sent to manual approval.\n\nAuditors and operators may query every grant. Other users may query grants that they requested, are the subject of or are responsible for, even long after the grants have ended. With --keys, auditors also read and verify all intervening records, which proves that no record was omitted.\n\nThe exit code is 0 if the evidence is complete, 5 if something is missing or still in progress, 2 if records fail verification, and 7 if no record is missing but existing sessions may be open. The evidence is never complete while the grant has an open exposure. An exposure that was resolved by an attestation is shown as ATTESTED.",
-    evidence_flags, evidence_examples, cmd_evidence, true, "export", .reads = true};
-/* clang-format on */
+    .name = "evidence",
+    .operands = GRANT_ID,
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "show the complete history of a grant or task, with proof",
+    .details = "Shows the grant's request, reason, policy, approvals, uses, sessions, end, receipts, exposures and "
+               "review. The command also reports whether any record is missing, and whether the records pass "
+               "verification. For a task, which has the id of its first grant, it shows one timeline of all the "
+               "task's grants. The timeline includes the AI agent, its responsible person, its login claims, each "
+               "tool call, and the requests that were rejected or sent to manual approval.\n\n"
+               "Auditors and operators may query every grant. Other users may query grants that they requested, are "
+               "the subject of or are responsible for, even long after the grants have ended. With --keys, auditors "
+               "also read and verify all intervening records, which proves that no record was omitted.\n\n"
+               "The exit code is 0 if the evidence is complete, 5 if something is missing or still in progress, 2 if "
+               "records fail verification, and 7 if no record is missing but existing sessions may be open. The "
+               "evidence is never complete while the grant has an open exposure. An exposure that was resolved by an "
+               "attestation is shown as ATTESTED.",
+    .flags = evidence_flags,
+    .examples = evidence_examples,
+    .run = cmd_evidence,
+    .remote = true,
+    .offline = "export",
+    .reads = true,
+};

@@ -260,47 +260,91 @@ static int cmd_exposures_resolve(struct cli *cli)
 
 /* clang-format off */
 #define SELECTOR_FLAGS \
-    {.name = "grant", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only this grant with its extensions and descendants, or this task"}, \
-    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only exposures of the access that offboarding this user or workload would revoke"}, \
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource; a path that ends in /* selects everything below it"}, \
-    {.name = "point", .value = "POINT-ID", .kind = CLI_TEXT, .help = "only this enforcement point; may be combined with one other selector"}
+    {.name = "grant", .value = GRANT_ID, .kind = CLI_TEXT, \
+     .help = "only this grant with its extensions and descendants, or this task"}, \
+    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, \
+     .help = "only exposures of the access that offboarding this user or workload would revoke"}, \
+    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, \
+     .help = "only this resource; a path that ends in /* selects everything below it"}, \
+    {.name = "point", .value = "POINT-ID", .kind = CLI_TEXT, \
+     .help = "only this enforcement point; may be combined with one other selector"}
+/* clang-format on */
 
 static const struct cli_flag exposures_flags[] = {SELECTOR_FLAGS, END};
 EXAMPLES(exposures_examples) = {
-    {"list all access that may still be open", "lapse exposures", OPERATOR, NULL, 0},
-    {"list the exposures of one user", "lapse exposures --subject user:dev1 --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list all access that may still be open", .text = "lapse exposures", .as = OPERATOR},
+    {
+        .what = "list the exposures of one user",
+        .text = "lapse exposures --subject user:dev1 --output json",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_exposures = {
-    "exposures", "", 0, 0, "list access that may still be open although no grant allows it",
-    "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A command "
-    "that revokes access exits with 5 or 7 while an exposure matches it. The list shows when each exposure began, its "
-    "cause, and the action that resolves it. Requires the operator or auditor role, except with --grant for a grant "
-    "that you may see. The exit code is 3 if --grant names an unknown grant, and 6 if --point names an unknown "
-    "enforcement point.\n\n"
-    "The kind SESSION means that the enforcement point could not verify a termination, and CANCEL_REQUESTED that it "
-    "could only request one. TRUNCATED means that the point has too many such sessions to report. UNCONFIRMED means "
-    "that it did not confirm a revocation within its lease. ABSENT means that the point has stopped or lost its lease, "
-    "and its work may continue. RESTORE and MERGED result from a restore and from the limit on the number of "
-    "exposures; only an attestation resolves these two.",
-    exposures_flags, exposures_examples, cmd_exposures, true};
+    .name = "exposures",
+    .operands = "",
+    .summary = "list access that may still be open although no grant allows it",
+    .details = "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A "
+               "command that revokes access exits with 5 or 7 while an exposure matches it. The list shows when each "
+               "exposure began, its cause, and the action that resolves it. Requires the operator or auditor role, "
+               "except with --grant for a grant that you may see. The exit code is 3 if --grant names an unknown "
+               "grant, and 6 if --point names an unknown enforcement point.\n\n"
+               "The kind SESSION means that the enforcement point could not verify a termination, and "
+               "CANCEL_REQUESTED that it could only request one. TRUNCATED means that the point has too many such "
+               "sessions to report. UNCONFIRMED means that it did not confirm a revocation within its lease. ABSENT "
+               "means that the point has stopped or lost its lease, and its work may continue. RESTORE and MERGED "
+               "result from a restore and from the limit on the number of exposures; only an attestation resolves "
+               "these two.",
+    .flags = exposures_flags,
+    .examples = exposures_examples,
+    .run = cmd_exposures,
+    .remote = true,
+};
 
 static const struct cli_flag resolve_flags[] = {
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "how you verified that the access has ended; the audit log records it"},
-    {.name = "include-active", .kind = CLI_SWITCH, .help = "with an ID or --point alone, also attest the grants that are still active"},
-    SELECTOR_FLAGS, END};
+    {
+        .name = "reason",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "how you verified that the access has ended; the audit log records it",
+    },
+    {
+        .name = "include-active",
+        .kind = CLI_SWITCH,
+        .help = "with an ID or --point alone, also attest the grants that are still active",
+    },
+    SELECTOR_FLAGS,
+    END,
+};
 EXAMPLES(resolve_examples) = {
-    {"attest all exposures of a decommissioned host (exit code 6 if it has none)", "lapse exposures resolve --point bastion-3 --include-active --reason \"host destroyed, CHG-12\"", OPERATOR, NULL, CLI_NO_MATCH}, NO_EXAMPLES};
+    {
+        .what = "attest all exposures of a decommissioned host (exit code 6 if it has none)",
+        .text = "lapse exposures resolve --point bastion-3 --include-active --reason \"host destroyed, CHG-12\"",
+        .as = OPERATOR,
+        .exit = CLI_NO_MATCH,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_exposures_resolve = {
-    "exposures resolve", "[ID...]", 0, CLI_OPERANDS_MAX, "confirm manually (attest) that the access in an exposure has ended",
-    "Verify at the resource that the access has ended before you run this command, which terminates nothing itself. "
-    "The audit log, the evidence and the report show the result as an attestation, with your name and the reason. "
-    "Requires the operator role.\n\n"
-    "Specify either IDs from `lapse exposures` or a selector. An ID or --point alone attests the whole exposure. The "
-    "command rejects that while the exposure lists active grants, because a later revocation of those grants would "
-    "succeed without a check. Add --include-active if their access has ended too, as on a destroyed machine. The "
-    "exposure of a single session does not need the flag. With --grant, --subject or --resource, only the selected "
-    "part of each exposure is attested, and the rest stays open under a new ID. An exposure whose grants are unknown "
-    "cannot be divided: verify its whole scope, and attest it by its ID.\n\n"
-    "The exit code is 3 if an ID is not open, 5 if an exposure lists active grants or a matching exposure remains "
-    "open, and 6 if the selector matches nothing.",
-    resolve_flags, resolve_examples, cmd_exposures_resolve, true};
-/* clang-format on */
+    .name = "exposures resolve",
+    .operands = "[ID...]",
+    .operands_max = CLI_OPERANDS_MAX,
+    .summary = "confirm manually (attest) that the access in an exposure has ended",
+    .details = "Verify at the resource that the access has ended before you run this command, which terminates "
+               "nothing itself. The audit log, the evidence and the report show the result as an attestation, with "
+               "your name and the reason. Requires the operator role.\n\n"
+               "Specify either IDs from `lapse exposures` or a selector. An ID or --point alone attests the whole "
+               "exposure. The command rejects that while the exposure lists active grants, because a later revocation "
+               "of those grants would succeed without a check. Add --include-active if their access has ended too, as "
+               "on a destroyed machine. The exposure of a single session does not need the flag. With --grant, "
+               "--subject or --resource, only the selected part of each exposure is attested, and the rest stays open "
+               "under a new ID. An exposure whose grants are unknown cannot be divided: verify its whole scope, and "
+               "attest it by its ID.\n\n"
+               "The exit code is 3 if an ID is not open, 5 if an exposure lists active grants or a matching exposure "
+               "remains open, and 6 if the selector matches nothing.",
+    .flags = resolve_flags,
+    .examples = resolve_examples,
+    .run = cmd_exposures_resolve,
+    .remote = true,
+};

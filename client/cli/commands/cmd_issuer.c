@@ -167,43 +167,144 @@ static int cmd_issuer_test(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag issuer_apply_flags[] = {
-    {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "fail unless the issuer currently has this version"},
-    {.name = "yes", .kind = CLI_SWITCH, .help = "skip the test of the identity provider, and apply the issuer even if a node cannot use it"}, REQUEST_ID_FLAG, END};
+    {
+        .name = "expect-version",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .help = "fail unless the issuer currently has this version",
+    },
+    {
+        .name = "yes",
+        .kind = CLI_SWITCH,
+        .help = "skip the test of the identity provider, and apply the issuer even if a node cannot use it",
+    },
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(issuer_apply_examples) = {
-    {"configure the company's single sign-on", "lapse issuer apply corp.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "configure the company's single sign-on", .text = "lapse issuer apply corp.yaml", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_issuer_apply = {
-    "issuer apply", "FILE", 1, 1, "add or replace an issuer: an OpenID provider through which users or workloads log in",
-    "FILE contains the provider's address and specifies which of its tokens to accept; see docs/guides/single-sign-on.md. The command replaces an issuer with the same name, and existing logins remain valid.\n\nFirst, each node of --endpoints that has a login port tests the provider. It fetches the metadata and the keys, and checks that the cluster is registered as a client. Requires the operator role.",
-    issuer_apply_flags, issuer_apply_examples, cmd_issuer_apply, true};
+    .name = "issuer apply",
+    .operands = "FILE",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "add or replace an issuer: an OpenID provider through which users or workloads log in",
+    .details = "FILE contains the provider's address and specifies which of its tokens to accept; see "
+               "docs/guides/single-sign-on.md. The command replaces an issuer with the same name, and existing logins "
+               "remain valid.\n\n"
+               "First, each node of --endpoints that has a login port tests the provider. It fetches the metadata and "
+               "the keys, and checks that the cluster is registered as a client. Requires the operator role.",
+    .flags = issuer_apply_flags,
+    .examples = issuer_apply_examples,
+    .run = cmd_issuer_apply,
+    .remote = true,
+};
 
 EXAMPLES(issuer_list_examples) = {
-    {"list the issuers", "lapse issuer list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list the issuers", .text = "lapse issuer list", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_issuer_list = {
-    "issuer list", "", 0, 0, "list the issuers through which users and workloads log in", "Requires the operator or auditor role.", NULL, issuer_list_examples, cmd_issuer_list, true, .reads = true};
+    .name = "issuer list",
+    .operands = "",
+    .summary = "list the issuers through which users and workloads log in",
+    .details = "Requires the operator or auditor role.",
+    .examples = issuer_list_examples,
+    .run = cmd_issuer_list,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag issuer_test_flags[] = {
-    {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .fallback = "example.org", .help = "the cluster's trust domain, for workloads' names"}, END};
+    {
+        .name = "domain",
+        .value = "DOMAIN",
+        .kind = CLI_TEXT,
+        .fallback = "example.org",
+        .help = "the cluster's trust domain, for workloads' names",
+    },
+    END,
+};
 EXAMPLES(issuer_test_examples) = {
-    {"show the identity that a token's claims map to", "lapse issuer test corp.yaml claims.json", "", NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "show the identity that a token's claims map to",
+        .text = "lapse issuer test corp.yaml claims.json",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_issuer_test = {
-    "issuer test", "FILE CLAIMS-FILE", 2, 2, "show the identity that a token would map to, offline",
-    "CLAIMS-FILE contains a token's claims, in JSON. The exit code is 2 if the issuer would reject the token.", issuer_test_flags, issuer_test_examples, cmd_issuer_test, false};
+    .name = "issuer test",
+    .operands = "FILE CLAIMS-FILE",
+    .operands_min = 2,
+    .operands_max = 2,
+    .summary = "show the identity that a token would map to, offline",
+    .details = "CLAIMS-FILE contains a token's claims, in JSON. The exit code is 2 if the issuer would reject the "
+               "token.",
+    .flags = issuer_test_flags,
+    .examples = issuer_test_examples,
+    .run = cmd_issuer_test,
+};
 
 EXAMPLES(issuer_remove_examples) = {
-    {"remove a provider that is no longer used, with its accounts", "lapse issuer remove corp --accounts --reason \"another provider\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "remove a provider that is no longer used, with its accounts",
+        .text = "lapse issuer remove corp --accounts --reason \"another provider\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 static const struct cli_flag issuer_remove_flags[] = {
-    {.name = "accounts", .kind = CLI_SWITCH, .help = "also remove the users' accounts at this issuer, which logs the users out"},
-    REASON_FLAG, REQUEST_ID_FLAG, END};
+    {
+        .name = "accounts",
+        .kind = CLI_SWITCH,
+        .help = "also remove the users' accounts at this issuer, which logs the users out",
+    },
+    REASON_FLAG,
+    REQUEST_ID_FLAG,
+    END,
+};
 const struct cli_command command_issuer_remove = {
-    "issuer remove", "NAME", 1, 1, "remove an issuer, which disables logins through it", "The command fails while workloads are logged in through the issuer, or while users have accounts there. First move the accounts to another issuer with `lapse account move`, or remove them with --accounts. Requires the operator role.", issuer_remove_flags, issuer_remove_examples, cmd_issuer_remove, true};
+    .name = "issuer remove",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "remove an issuer, which disables logins through it",
+    .details = "The command fails while workloads are logged in through the issuer, or while users have accounts "
+               "there. First move the accounts to another issuer with `lapse account move`, or remove them with "
+               "--accounts. Requires the operator role.",
+    .flags = issuer_remove_flags,
+    .examples = issuer_remove_examples,
+    .run = cmd_issuer_remove,
+    .remote = true,
+};
 
 EXAMPLES(issuer_free_examples) = {
-    {"release the name dev1, because its email address was reassigned to a new employee", "lapse issuer release-name user:dev1 --reason \"another person\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {
+        .what = "release the name dev1, because its email address was reassigned to a new employee",
+        .text = "lapse issuer release-name user:dev1 --reason \"another person\"",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_issuer_release_name = {
-    "issuer release-name", "PRINCIPAL", 1, 1, "release a user name, so that the next user who logs in with it can claim it",
-    "Removes all accounts of the name's previous owner. Companies reuse names and email addresses, so a new user with an old name cannot log in until you run this command. First remove all access of the name, with `lapse offboard` and then `lapse unlock`. While a role, a rule or a grant from the last hour refers to the name, the new user must be linked with `lapse account add`. Requires the operator role.",
-    reason_flags, issuer_free_examples, cmd_issuer_remove, true};
-/* clang-format on */
+    .name = "issuer release-name",
+    .operands = "PRINCIPAL",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "release a user name, so that the next user who logs in with it can claim it",
+    .details = "Removes all accounts of the name's previous owner. Companies reuse names and email addresses, so a "
+               "new user with an old name cannot log in until you run this command. First remove all access of the "
+               "name, with `lapse offboard` and then `lapse unlock`. While a role, a rule or a grant from the last "
+               "hour refers to the name, the new user must be linked with `lapse account add`. Requires the operator "
+               "role.",
+    .flags = reason_flags,
+    .examples = issuer_free_examples,
+    .run = cmd_issuer_remove,
+    .remote = true,
+};

@@ -150,41 +150,144 @@ static int cmd_dismiss(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag show_flags[] = {
-    {.name = "holds", .kind = CLI_SWITCH, .help = "show only the holds (changes that await confirmation); without this flag, JSON output contains only the settings"}, END};
+    {
+        .name = "holds",
+        .kind = CLI_SWITCH,
+        .help = "show only the holds (changes that await confirmation); without this flag, JSON output contains only "
+                "the settings",
+    },
+    END,
+};
 EXAMPLES(show_examples) = {
-    {"show the settings, and the changes that await confirmation", "lapse lifecycle show", OPERATOR, NULL, 0},
-    {"print the holds as JSON", "lapse lifecycle show --holds --output json", OPERATOR, NULL, 0},
-    {"list the users whom a held change affects (exit code 3 if the hold does not exist)", "lapse lifecycle show group:dba", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+    {
+        .what = "show the settings, and the changes that await confirmation",
+        .text = "lapse lifecycle show",
+        .as = OPERATOR,
+    },
+    {.what = "print the holds as JSON", .text = "lapse lifecycle show --holds --output json", .as = OPERATOR},
+    {
+        .what = "list the users whom a held change affects (exit code 3 if the hold does not exist)",
+        .text = "lapse lifecycle show group:dba",
+        .as = OPERATOR,
+        .exit = CLI_NOT_FOUND,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_lifecycle_show = {
-    "lifecycle show", "[HOLD]", 0, 1, "show the limits on automatic revocations, and the changes that are held for confirmation",
-    "A change that would revoke the access of too many users is held until an operator confirms it. With HOLD, the command lists the affected users. A hold is cleared automatically when its cause is corrected. Requires the operator or auditor role.", show_flags, show_examples, cmd_show, true, .reads = true};
+    .name = "lifecycle show",
+    .operands = "[HOLD]",
+    .operands_max = 1,
+    .summary = "show the limits on automatic revocations, and the changes that are held for confirmation",
+    .details = "A change that would revoke the access of too many users is held until an operator confirms it. With "
+               "HOLD, the command lists the affected users. A hold is cleared automatically when its cause is "
+               "corrected. Requires the operator or auditor role.",
+    .flags = show_flags,
+    .examples = show_examples,
+    .run = cmd_show,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag set_flags[] = {
-    {.name = "movers", .value = "PEOPLE", .kind = CLI_NUMBER, .help = "the number of users per hour who may lose access for one cause, such as a removed group, before an operator must confirm (initially 5)"},
-    {.name = "leavers", .value = "PEOPLE", .kind = CLI_NUMBER, .help = "the number of users per hour whom one SCIM client may disable before an operator must confirm (initially 10)"},
-    {.name = "keep-leavers", .value = "DURATION", .kind = CLI_DURATION, .help = "how long a disabled user keeps roles and eligibility (initially 30d)"},
-    REQUEST_ID_FLAG, END};
+    {
+        .name = "movers",
+        .value = "PEOPLE",
+        .kind = CLI_NUMBER,
+        .help = "the number of users per hour who may lose access for one cause, such as a removed group, before an "
+                "operator must confirm (initially 5)",
+    },
+    {
+        .name = "leavers",
+        .value = "PEOPLE",
+        .kind = CLI_NUMBER,
+        .help = "the number of users per hour whom one SCIM client may disable before an operator must confirm "
+                "(initially 10)",
+    },
+    {
+        .name = "keep-leavers",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "how long a disabled user keeps roles and eligibility (initially 30d)",
+    },
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(set_examples) = {
-    {"raise the limits for a large company", "lapse lifecycle set --movers 20 --leavers 50 --keep-leavers 14d", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "raise the limits for a large company",
+        .text = "lapse lifecycle set --movers 20 --leavers 50 --keep-leavers 14d",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_lifecycle_set = {
-    "lifecycle set", "", 0, 0, "set how many users can lose access automatically before an operator must confirm",
-    "Settings that you omit are unchanged. Existing holds remain open. Requires the operator role.", set_flags, set_examples, cmd_set, true};
+    .name = "lifecycle set",
+    .operands = "",
+    .summary = "set how many users can lose access automatically before an operator must confirm",
+    .details = "Settings that you omit are unchanged. Existing holds remain open. Requires the operator role.",
+    .flags = set_flags,
+    .examples = set_examples,
+    .run = cmd_set,
+    .remote = true,
+};
 
 static const struct cli_flag confirm_flags[] = {
-    {.name = "expect-people", .value = "NUMBER", .kind = CLI_NUMBER, .help = "the number of affected users that you have reviewed; the command fails if there are now more"},
-    REASON_FLAG, UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, END};
+    {
+        .name = "expect-people",
+        .value = "NUMBER",
+        .kind = CLI_NUMBER,
+        .help = "the number of affected users that you have reviewed; the command fails if there are now more",
+    },
+    REASON_FLAG,
+    UNTIL_FLAG,
+    WAIT_FLAG,
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(confirm_examples) = {
-    {"confirm the revocations for a dissolved team (exit code 3 if the hold does not exist)", "lapse lifecycle confirm group:dba --expect-people 12 --reason \"team dissolved\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+    {
+        .what = "confirm the revocations for a dissolved team (exit code 3 if the hold does not exist)",
+        .text = "lapse lifecycle confirm group:dba --expect-people 12 --reason \"team dissolved\"",
+        .as = OPERATOR,
+        .exit = CLI_NOT_FOUND,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_lifecycle_confirm = {
-    "lifecycle confirm", "HOLD", 1, 1, "confirm and apply a mass revocation that was held for confirmation",
-    "The command skips users for whom the cause has been corrected in the meantime. Requires the operator role. The exit codes are those of `lapse revoke`.", confirm_flags, confirm_examples, cmd_confirm, true};
+    .name = "lifecycle confirm",
+    .operands = "HOLD",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "confirm and apply a mass revocation that was held for confirmation",
+    .details = "The command skips users for whom the cause has been corrected in the meantime. Requires the operator "
+               "role. The exit codes are those of `lapse revoke`.",
+    .flags = confirm_flags,
+    .examples = confirm_examples,
+    .run = cmd_confirm,
+    .remote = true,
+};
 
 static const struct cli_flag dismiss_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(dismiss_examples) = {
-    {"let the users keep their grants (exit code 3 if the hold does not exist)", "lapse lifecycle dismiss group:dba --reason \"the group was renamed\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+    {
+        .what = "let the users keep their grants (exit code 3 if the hold does not exist)",
+        .text = "lapse lifecycle dismiss group:dba --reason \"the group was renamed\"",
+        .as = OPERATOR,
+        .exit = CLI_NOT_FOUND,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_lifecycle_dismiss = {
-    "lifecycle dismiss", "HOLD", 1, 1, "discard a change that was held",
-    "The held revocation is discarded. The users that it lists keep their access, and their grants remain active until their deadlines. Requires the operator role.", dismiss_flags, dismiss_examples, cmd_dismiss, true};
-/* clang-format on */
+    .name = "lifecycle dismiss",
+    .operands = "HOLD",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "discard a change that was held",
+    .details = "The held revocation is discarded. The users that it lists keep their access, and their grants remain "
+               "active until their deadlines. Requires the operator role.",
+    .flags = dismiss_flags,
+    .examples = dismiss_examples,
+    .run = cmd_dismiss,
+    .remote = true,
+};

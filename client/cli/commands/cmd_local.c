@@ -155,95 +155,307 @@ static int cmd_pki_recovery_key(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
-#define REQUEST_FLAG \
-    {.name = "request", .value = "FILE", .kind = CLI_FILE, .help = "certify the key in this signing request (PEM) instead of generating a key; the names in the request are ignored"}
+#define REQUEST_FLAG                                                                                                   \
+    {.name = "request",                                                                                                \
+     .value = "FILE",                                                                                                  \
+     .kind = CLI_FILE,                                                                                                 \
+     .help = "certify the key in this signing request (PEM) instead of generating a key; the names in the request "    \
+             "are ignored"}
 
 static const struct cli_flag pki_init_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the directory for ca.pem and ca.key"},
-    {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .required = true, .help = "the SPIFFE trust domain, for example example.org"},
-    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "3650", .help = "the validity of the CA certificate, in days"},
-    NEW_PASSPHRASE_FLAGS, END};
+    {
+        .name = "dir",
+        .value = "DIR",
+        .kind = CLI_DIRECTORY,
+        .fallback = "pki",
+        .help = "the directory for ca.pem and ca.key",
+    },
+    {
+        .name = "domain",
+        .value = "DOMAIN",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "the SPIFFE trust domain, for example example.org",
+    },
+    {
+        .name = "days",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .fallback = "3650",
+        .help = "the validity of the CA certificate, in days",
+    },
+    NEW_PASSPHRASE_FLAGS,
+    END,
+};
 EXAMPLES(pki_init_examples) = {
-    {"create a CA in ./pki", "lapse pki init --domain example.org", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "create a CA in ./pki", .text = "lapse pki init --domain example.org", .as = ""},
+    NO_EXAMPLES,
+};
 const struct cli_command command_pki_init = {
-    "pki init", "", 0, 0, "create a certificate authority (CA)", "This CA is intended for development and small deployments. Lapse accepts certificates from any CA, provided that they contain exactly one SPIFFE ID.", pki_init_flags, pki_init_examples, cmd_pki_init, false};
+    .name = "pki init",
+    .operands = "",
+    .summary = "create a certificate authority (CA)",
+    .details = "This CA is intended for development and small deployments. Lapse accepts certificates from any CA, "
+               "provided that they contain exactly one SPIFFE ID.",
+    .flags = pki_init_flags,
+    .examples = pki_init_examples,
+    .run = cmd_pki_init,
+};
 
 static const struct cli_flag pki_issue_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the CA's directory, which also receives the new files"},
-    {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "name the files NAME.pem and NAME.key (default: the last part of the principal)"},
-    {.name = "host", .value = "HOST", .kind = CLI_LIST, .help = "a host name or IP address to include in a server's certificate"},
-    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "the validity of the certificate, in days"},
-    REQUEST_FLAG, PASSPHRASE_FLAG, END};
+    {
+        .name = "dir",
+        .value = "DIR",
+        .kind = CLI_DIRECTORY,
+        .fallback = "pki",
+        .help = "the CA's directory, which also receives the new files",
+    },
+    {
+        .name = "name",
+        .value = "NAME",
+        .kind = CLI_TEXT,
+        .help = "name the files NAME.pem and NAME.key (default: the last part of the principal)",
+    },
+    {
+        .name = "host",
+        .value = "HOST",
+        .kind = CLI_LIST,
+        .help = "a host name or IP address to include in a server's certificate",
+    },
+    {
+        .name = "days",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .fallback = "365",
+        .help = "the validity of the certificate, in days",
+    },
+    REQUEST_FLAG,
+    PASSPHRASE_FLAG,
+    END,
+};
 EXAMPLES(pki_issue_examples) = {
-    {"issue a certificate for a user", "lapse pki issue user/dev2 --days 30", "", NULL, 0},
-    {"issue a certificate for a node, with the addresses at which it is reached",
-     "lapse pki issue lapse/node/1 --name node1 --host node1.example.org --host 127.0.0.1", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "issue a certificate for a user", .text = "lapse pki issue user/dev2 --days 30", .as = ""},
+    {
+        .what = "issue a certificate for a node, with the addresses at which it is reached",
+        .text = "lapse pki issue lapse/node/1 --name node1 --host node1.example.org --host 127.0.0.1",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_pki_issue = {
-    "pki issue", "PRINCIPAL", 1, 1, "issue a certificate", "PRINCIPAL is a full SPIFFE ID, or a path below the CA's trust domain, such as user/dev1.", pki_issue_flags, pki_issue_examples, cmd_pki_issue, false};
+    .name = "pki issue",
+    .operands = "PRINCIPAL",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "issue a certificate",
+    .details = "PRINCIPAL is a full SPIFFE ID, or a path below the CA's trust domain, such as user/dev1.",
+    .flags = pki_issue_flags,
+    .examples = pki_issue_examples,
+    .run = cmd_pki_issue,
+};
 
 static const struct cli_flag pki_login_authority_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the directory for login-ca.pem and login-ca.key"},
-    {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .required = true, .help = "the SPIFFE trust domain, for example example.org"},
-    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "3650", .help = "the validity of the CA certificate, in days"},
-    NEW_PASSPHRASE_FLAGS, END};
+    {
+        .name = "dir",
+        .value = "DIR",
+        .kind = CLI_DIRECTORY,
+        .fallback = "pki",
+        .help = "the directory for login-ca.pem and login-ca.key",
+    },
+    {
+        .name = "domain",
+        .value = "DOMAIN",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "the SPIFFE trust domain, for example example.org",
+    },
+    {
+        .name = "days",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .fallback = "3650",
+        .help = "the validity of the CA certificate, in days",
+    },
+    NEW_PASSPHRASE_FLAGS,
+    END,
+};
 EXAMPLES(pki_login_authority_examples) = {
-    {"create the login CA in ./pki, on an offline machine", "lapse pki login-authority --domain example.org", "", NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "create the login CA in ./pki, on an offline machine",
+        .text = "lapse pki login-authority --domain example.org",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_pki_login_authority = {
-    "pki login-authority", "", 0, 0, "create the CA for login certificates",
-    "The login CA is separate from the CA of `lapse pki init`, because nodes sign the certificates of users who log in, and a node can be compromised. Certificates under the login CA are accepted for users and workloads, but never for nodes. Add the login CA's certificate to the same CA file.",
-    pki_login_authority_flags, pki_login_authority_examples, cmd_pki_login_authority, false};
+    .name = "pki login-authority",
+    .operands = "",
+    .summary = "create the CA for login certificates",
+    .details = "The login CA is separate from the CA of `lapse pki init`, because nodes sign the certificates of "
+               "users who log in, and a node can be compromised. Certificates under the login CA are accepted for "
+               "users and workloads, but never for nodes. Add the login CA's certificate to the same CA file.",
+    .flags = pki_login_authority_flags,
+    .examples = pki_login_authority_examples,
+    .run = cmd_pki_login_authority,
+};
 
 static const struct cli_flag pki_login_signer_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the login CA's directory, which also receives the new files"},
-    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "the validity of the login signer's certificate, in days"},
-    REQUEST_FLAG, PASSPHRASE_FLAG, END};
+    {
+        .name = "dir",
+        .value = "DIR",
+        .kind = CLI_DIRECTORY,
+        .fallback = "pki",
+        .help = "the login CA's directory, which also receives the new files",
+    },
+    {
+        .name = "days",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .fallback = "365",
+        .help = "the validity of the login signer's certificate, in days",
+    },
+    REQUEST_FLAG,
+    PASSPHRASE_FLAG,
+    END,
+};
 EXAMPLES(pki_login_signer_examples) = {
-    {"create the key with which node 1 signs login certificates", "lapse pki login-signer 1", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "create the key with which node 1 signs login certificates", .text = "lapse pki login-signer 1", .as = ""},
+    NO_EXAMPLES,
+};
 const struct cli_command command_pki_login_signer = {
-    "pki login-signer", "NODE", 1, 1, "create a node's key for signing login certificates",
-    "NODE is the node's id. Each node has its own signer, which becomes invalid when the node is removed from the cluster.",
-    pki_login_signer_flags, pki_login_signer_examples, cmd_pki_login_signer, false};
+    .name = "pki login-signer",
+    .operands = "NODE",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "create a node's key for signing login certificates",
+    .details = "NODE is the node's id. Each node has its own signer, which becomes invalid when the node is removed "
+               "from the cluster.",
+    .flags = pki_login_signer_flags,
+    .examples = pki_login_signer_examples,
+    .run = cmd_pki_login_signer,
+};
 
 static const struct cli_flag pki_revoke_flags[] = {
     {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the CA's directory"},
-    PASSPHRASE_FLAG, END};
+    PASSPHRASE_FLAG,
+    END,
+};
 EXAMPLES(pki_revoke_examples) = {
-    {"revoke the certificate of a stolen laptop", "lapse pki issue user/dev3 && lapse pki revoke pki/dev3.pem", "", NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "revoke the certificate of a stolen laptop",
+        .text = "lapse pki issue user/dev3 && lapse pki revoke pki/dev3.pem",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_pki_revoke = {
-    "pki revoke", "FILE", 1, 1, "revoke a certificate before it expires",
-    "FILE contains the certificate. If it is a login signer, the login CA revokes it, which invalidates all certificates that the signer has issued. DIR/ca.pem contains both the CA certificate and the certificate revocation list (CRL). Copy that file to every machine that trusts the CA. If you use another CA, append its CRL (PEM) to the CA file.", pki_revoke_flags, pki_revoke_examples, cmd_pki_revoke, false};
+    .name = "pki revoke",
+    .operands = "FILE",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "revoke a certificate before it expires",
+    .details = "FILE contains the certificate. If it is a login signer, the login CA revokes it, which invalidates "
+               "all certificates that the signer has issued. DIR/ca.pem contains both the CA certificate and the "
+               "certificate revocation list (CRL). Copy that file to every machine that trusts the CA. If you use "
+               "another CA, append its CRL (PEM) to the CA file.",
+    .flags = pki_revoke_flags,
+    .examples = pki_revoke_examples,
+    .run = cmd_pki_revoke,
+};
 
 static const struct cli_flag pki_recovery_key_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "recovery", .help = "the directory for recovery.key and recovery.pub"},
-    NEW_PASSPHRASE_FLAGS, END};
+    {
+        .name = "dir",
+        .value = "DIR",
+        .kind = CLI_DIRECTORY,
+        .fallback = "recovery",
+        .help = "the directory for recovery.key and recovery.pub",
+    },
+    NEW_PASSPHRASE_FLAGS,
+    END,
+};
 EXAMPLES(pki_recovery_key_examples) = {
-    {"create the key pair in ./recovery, on an offline machine", "lapse pki recovery-key", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "create the key pair in ./recovery, on an offline machine", .text = "lapse pki recovery-key", .as = ""},
+    NO_EXAMPLES,
+};
 const struct cli_command command_pki_recovery_key = {
-    "pki recovery-key", "", 0, 0, "create the key pair that authorises a restored cluster", "Run this command once per cluster, and pass the public key to `lapsed init` with --recovery-key. After a restore, the private key signs the new epoch. Enforcement points reject an epoch without that signature.", pki_recovery_key_flags, pki_recovery_key_examples, cmd_pki_recovery_key, false};
+    .name = "pki recovery-key",
+    .operands = "",
+    .summary = "create the key pair that authorises a restored cluster",
+    .details = "Run this command once per cluster, and pass the public key to `lapsed init` with --recovery-key. "
+               "After a restore, the private key signs the new epoch. Enforcement points reject an epoch without that "
+               "signature.",
+    .flags = pki_recovery_key_flags,
+    .examples = pki_recovery_key_examples,
+    .run = cmd_pki_recovery_key,
+};
 
 static const struct cli_flag completion_flags[] = {
-    {.name = "resources", .value = "LINE", .kind = CLI_TEXT, .help = "used by the completion script: print the resources that can follow in this command line"},
-    {.name = "actions", .value = "LINE", .kind = CLI_TEXT, .help = "used by the completion script: print the actions that can follow in this command line"},
-    END};
+    {
+        .name = "resources",
+        .value = "LINE",
+        .kind = CLI_TEXT,
+        .help = "used by the completion script: print the resources that can follow in this command line",
+    },
+    {
+        .name = "actions",
+        .value = "LINE",
+        .kind = CLI_TEXT,
+        .help = "used by the completion script: print the actions that can follow in this command line",
+    },
+    END,
+};
 EXAMPLES(completion_examples) = {
-    {"enable completion in the current bash session", "source <(lapse completion bash)", "", NULL, 0},
-    {"save the completion script for fish", "lapse completion fish > lapse.fish", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "enable completion in the current bash session", .text = "source <(lapse completion bash)", .as = ""},
+    {.what = "save the completion script for fish", .text = "lapse completion fish > lapse.fish", .as = ""},
+    NO_EXAMPLES,
+};
 const struct cli_command command_completion = {
-    "completion", "SHELL", 1, 1, "print a completion script for bash, zsh or fish",
-    "The script completes commands and flags, and the resources and actions that `lapse connect` lists. It queries the cluster for resources and actions, and offers none if the query takes more than 1.5 seconds.",
-    completion_flags, completion_examples, cmd_completion, false};
+    .name = "completion",
+    .operands = "SHELL",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "print a completion script for bash, zsh or fish",
+    .details = "The script completes commands and flags, and the resources and actions that `lapse connect` lists. It "
+               "queries the cluster for resources and actions, and offers none if the query takes more than 1.5 "
+               "seconds.",
+    .flags = completion_flags,
+    .examples = completion_examples,
+    .run = cmd_completion,
+};
 
 static const struct cli_flag help_flags[] = {
-    {.name = "all", .kind = CLI_SWITCH, .help = "print a summary of every command, the global flags and the exit codes"},
+    {
+        .name = "all",
+        .kind = CLI_SWITCH,
+        .help = "print a summary of every command, the global flags and the exit codes",
+    },
     {.name = "man", .kind = CLI_SWITCH, .help = "print the manual page, in mdoc format"},
-    {.name = "examples", .kind = CLI_SWITCH, .help = "print all examples, one per line, with the tab-separated fields user, state of $GRANT, exit code and command"},
-    END};
+    {
+        .name = "examples",
+        .kind = CLI_SWITCH,
+        .help = "print all examples, one per line, with the tab-separated fields user, state of $GRANT, exit code and "
+                "command",
+    },
+    END,
+};
 EXAMPLES(help_examples) = {
-    {"show the help for one command", "lapse help request", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "show the help for one command", .text = "lapse help request", .as = ""},
+    NO_EXAMPLES,
+};
 const struct cli_command command_help = {
-    "help", "[COMMAND]", 0, 3, "show help", NULL, help_flags, help_examples, cmd_help, false};
+    .name = "help",
+    .operands = "[COMMAND]",
+    .operands_max = 3,
+    .summary = "show help",
+    .flags = help_flags,
+    .examples = help_examples,
+    .run = cmd_help,
+};
 
 const struct cli_command command_version = {
-    "version", "", 0, 0, "show the version", NULL, NULL, NULL, cmd_version, false};
-/* clang-format on */
+    .name = "version",
+    .operands = "",
+    .summary = "show the version",
+    .run = cmd_version,
+};

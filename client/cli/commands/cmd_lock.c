@@ -85,42 +85,119 @@ static int cmd_locks(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag lock_flags[] = {
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "the reason, which is shown to users who are denied access"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long the lock lasts (default: until it is lifted)"},
-    YES_FLAG, UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, END};
+    {
+        .name = "reason",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "the reason, which is shown to users who are denied access",
+    },
+    {
+        .name = "duration",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "how long the lock lasts (default: until it is lifted)",
+    },
+    YES_FLAG,
+    UNTIL_FLAG,
+    WAIT_FLAG,
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(lock_examples) = {
-    {"deny a user all access immediately, while you investigate", "lapse lock subject user:dev2 --reason \"laptop stolen\"", OPERATOR, NULL, 0},
-    {"lock a workload for an hour, without waiting for the enforcement points", "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --duration 1h --until committed", OPERATOR, NULL, 0},
-    {"deny all access below db/staging for 30 minutes", "lapse lock resource 'db/staging/*' --reason \"restoring a backup\" --duration 30m", OPERATOR, NULL, 0},
-    {"lock an enforcement point whose key was stolen, even while it is offline", "lapse lock point edge-eu-9 --reason \"key lost\" --yes", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "deny a user all access immediately, while you investigate",
+        .text = "lapse lock subject user:dev2 --reason \"laptop stolen\"",
+        .as = OPERATOR,
+    },
+    {
+        .what = "lock a workload for an hour, without waiting for the enforcement points",
+        .text = "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --duration 1h --until "
+                "committed",
+        .as = OPERATOR,
+    },
+    {
+        .what = "deny all access below db/staging for 30 minutes",
+        .text = "lapse lock resource 'db/staging/*' --reason \"restoring a backup\" --duration 30m",
+        .as = OPERATOR,
+    },
+    {
+        .what = "lock an enforcement point whose key was stolen, even while it is offline",
+        .text = "lapse lock point edge-eu-9 --reason \"key lost\" --yes",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_lock = {
-    "lock", "subject|resource|point NAME", 2, 2, "block a subject, a resource or an enforcement point until you lift the lock",
-    "Locking the same name again replaces the lock. Requires the operator role. The exit codes are those of `lapse "
-    "revoke`.\n\n"
-    "A subject lock denies a user or workload all access. It applies to all names of the subject; for example, "
-    "\"user:dev1\" and \"spiffe://DOMAIN/user/dev1\" are the same user. The subject's grants are kept, and work again "
-    "when the lock is lifted or expires. To revoke them, use `lapse offboard` or `lapse revoke --person`. However, the "
-    "lock does revoke the grants of workloads for which the user is responsible. You cannot lock yourself.\n\n"
-    "A resource lock denies all subjects access to a path, or to a subtree that ends in /*.\n\n"
-    "A point lock stops the lease renewals of an enforcement point. Each instance of the point denies all access when "
-    "its current lease expires, and no new instance with this id can register. After you lift the lock, restart each "
-    "instance that was locked out.",
-    lock_flags, lock_examples, cmd_lock, true};
+    .name = "lock",
+    .operands = "subject|resource|point NAME",
+    .operands_min = 2,
+    .operands_max = 2,
+    .summary = "block a subject, a resource or an enforcement point until you lift the lock",
+    .details = "Locking the same name again replaces the lock. Requires the operator role. The exit codes are those "
+               "of `lapse revoke`.\n\n"
+               "A subject lock denies a user or workload all access. It applies to all names of the subject; for "
+               "example, \"user:dev1\" and \"spiffe://DOMAIN/user/dev1\" are the same user. The subject's grants are "
+               "kept, and work again when the lock is lifted or expires. To revoke them, use `lapse offboard` or "
+               "`lapse revoke --person`. However, the lock does revoke the grants of workloads for which the user is "
+               "responsible. You cannot lock yourself.\n\n"
+               "A resource lock denies all subjects access to a path, or to a subtree that ends in /*.\n\n"
+               "A point lock stops the lease renewals of an enforcement point. Each instance of the point denies all "
+               "access when its current lease expires, and no new instance with this id can register. After you lift "
+               "the lock, restart each instance that was locked out.",
+    .flags = lock_flags,
+    .examples = lock_examples,
+    .run = cmd_lock,
+    .remote = true,
+};
 
 EXAMPLES(unlock_examples) = {
-    {"lift a lock after the lost laptop was found", "lapse lock subject user:dev2 --reason \"laptop stolen\"; lapse unlock subject:user:dev2 --reason \"found again\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "lift a lock after the lost laptop was found",
+        .text = "lapse lock subject user:dev2 --reason \"laptop stolen\"; lapse unlock subject:user:dev2 --reason "
+                "\"found again\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_unlock = {
-    "unlock", "NAME", 1, 1, "lift a lock", "NAME has the form that `lapse locks` shows: subject:PRINCIPAL, resource:RESOURCE or point:POINT-ID. Requires the operator role.", reason_flags, unlock_examples, cmd_unlock, true};
+    .name = "unlock",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "lift a lock",
+    .details = "NAME has the form that `lapse locks` shows: subject:PRINCIPAL, resource:RESOURCE or point:POINT-ID. "
+               "Requires the operator role.",
+    .flags = reason_flags,
+    .examples = unlock_examples,
+    .run = cmd_unlock,
+    .remote = true,
+};
 
 static const struct cli_flag locks_flags[] = {
-    {.name = "prefix", .value = "TEXT", .kind = CLI_TEXT, .help = "only locks whose names begin with this prefix, for example subject:"},
-    END};
+    {
+        .name = "prefix",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .help = "only locks whose names begin with this prefix, for example subject:",
+    },
+    END,
+};
 EXAMPLES(locks_examples) = {
-    {"list all locks", "lapse locks", OPERATOR, NULL, 0},
-    {"list only resource locks", "lapse locks --prefix resource: --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list all locks", .text = "lapse locks", .as = OPERATOR},
+    {.what = "list only resource locks", .text = "lapse locks --prefix resource: --output json", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_locks = {
-    "locks", "", 0, 0, "list all locks", "Requires the operator or auditor role.", locks_flags, locks_examples, cmd_locks, true, .reads = true};
-/* clang-format on */
+    .name = "locks",
+    .operands = "",
+    .summary = "list all locks",
+    .details = "Requires the operator or auditor role.",
+    .flags = locks_flags,
+    .examples = locks_examples,
+    .run = cmd_locks,
+    .remote = true,
+    .reads = true,
+};

@@ -130,40 +130,153 @@ static int cmd_logins(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag login_flags[] = {
-    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .help = "the issuer, if the cluster has several (default: the one that you used last)"},
-    {.name = "token-file", .value = "FILE", .kind = CLI_TEXT, .help = "for workloads: the identity token from a CI system or Kubernetes; - reads it from standard input"},
-    {.name = "device", .kind = CLI_SWITCH, .help = "log in without a local browser, by entering a code on another device"},
-    {.name = "port", .value = "PORT", .kind = CLI_NUMBER, .help = "the local port to which the browser is redirected (default: 7404, or a free port if 7404 is in use)"},
-    {.name = "reauthenticate", .kind = CLI_SWITCH, .help = "authenticate again, even if the browser is still logged in"},
-    {.name = "auth-method", .value = "METHOD", .kind = CLI_TEXT, .help = "the authentication method, as the provider names it; if a rule requires a method, the error of the rejected request names it"},
-    {.name = "trust", .value = "FILE", .kind = CLI_FILE, .help = "the CA certificates to trust for ADDRESS, PEM (default: the system's CA certificates)"},
-    {.name = "with-certificate", .kind = CLI_SWITCH, .help = "link your account to the name in your existing certificate (from --cert and --key, or from the profile)"},
-    END};
+    {
+        .name = "issuer",
+        .value = "NAME",
+        .kind = CLI_TEXT,
+        .help = "the issuer, if the cluster has several (default: the one that you used last)",
+    },
+    {
+        .name = "token-file",
+        .value = "FILE",
+        .kind = CLI_TEXT,
+        .help = "for workloads: the identity token from a CI system or Kubernetes; - reads it from standard input",
+    },
+    {
+        .name = "device",
+        .kind = CLI_SWITCH,
+        .help = "log in without a local browser, by entering a code on another device",
+    },
+    {
+        .name = "port",
+        .value = "PORT",
+        .kind = CLI_NUMBER,
+        .help = "the local port to which the browser is redirected (default: 7404, or a free port if 7404 is in use)",
+    },
+    {
+        .name = "reauthenticate",
+        .kind = CLI_SWITCH,
+        .help = "authenticate again, even if the browser is still logged in",
+    },
+    {
+        .name = "auth-method",
+        .value = "METHOD",
+        .kind = CLI_TEXT,
+        .help = "the authentication method, as the provider names it; if a rule requires a method, the error of the "
+                "rejected request names it",
+    },
+    {
+        .name = "trust",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "the CA certificates to trust for ADDRESS, PEM (default: the system's CA certificates)",
+    },
+    {
+        .name = "with-certificate",
+        .kind = CLI_SWITCH,
+        .help = "link your account to the name in your existing certificate (from --cert and --key, or from the "
+                "profile)",
+    },
+    END,
+};
 EXAMPLES(login_examples) = {
-    {"log in for the first time, which also fetches the cluster's settings", "lapse login login.example.invalid", "", NULL, 4},
-    {"log in and keep the name in your existing certificate", "lapse login login.example.invalid --with-certificate --cert dev1.pem --key dev1.key", "", NULL, 4},
-    {"log in as a CI job, with the token from its CI system", "lapse login login.example.invalid --token-file /run/ci/id-token", "", NULL, 1}, NO_EXAMPLES};
+    {
+        .what = "log in for the first time, which also fetches the cluster's settings",
+        .text = "lapse login login.example.invalid",
+        .as = "",
+        .exit = 4,
+    },
+    {
+        .what = "log in and keep the name in your existing certificate",
+        .text = "lapse login login.example.invalid --with-certificate --cert dev1.pem --key dev1.key",
+        .as = "",
+        .exit = 4,
+    },
+    {
+        .what = "log in as a CI job, with the token from its CI system",
+        .text = "lapse login login.example.invalid --token-file /run/ci/id-token",
+        .as = "",
+        .exit = 1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_login = {
-    "login", "[ADDRESS]", 0, 1, "log in through your company's single sign-on",
-    "The command opens a browser and obtains a short-lived certificate, which other commands renew automatically for a working day. ADDRESS is the cluster's login port (7403 unless you specify another port). It is required only for the first login, and is then stored in a profile named after the host. A URL such as https://login.example.com:7403 is accepted too; its default port is 443. The command also remembers the login ports of the other nodes, and uses them when that address fails. For a first login that survives the failure of a node, specify several addresses separated by commas.\n\nYou keep the name of your first login, even if the provider renames you later. Your first login is rejected if roles, grants or policies already refer to your name. In that case, an operator must confirm your identity with `lapse account add`, or you can prove it with your existing certificate (--with-certificate).\n\nWorkloads log in with the identity token that their platform issues (--token-file).",
-    login_flags, login_examples, OWN_EXECUTABLE, false};
+    .name = "login",
+    .operands = "[ADDRESS]",
+    .operands_max = 1,
+    .summary = "log in through your company's single sign-on",
+    .details = "The command opens a browser and obtains a short-lived certificate, which other commands renew "
+               "automatically for a working day. ADDRESS is the cluster's login port (7403 unless you specify another "
+               "port). It is required only for the first login, and is then stored in a profile named after the host. "
+               "A URL such as https://login.example.com:7403 is accepted too; its default port is 443. The command "
+               "also remembers the login ports of the other nodes, and uses them when that address fails. For a first "
+               "login that survives the failure of a node, specify several addresses separated by commas.\n\n"
+               "You keep the name of your first login, even if the provider renames you later. Your first login is "
+               "rejected if roles, grants or policies already refer to your name. In that case, an operator must "
+               "confirm your identity with `lapse account add`, or you can prove it with your existing certificate "
+               "(--with-certificate).\n\n"
+               "Workloads log in with the identity token that their platform issues (--token-file).",
+    .flags = login_flags,
+    .examples = login_examples,
+    .run = OWN_EXECUTABLE,
+};
 
 static const struct cli_flag logout_flags[] = {
     REASON_FLAG,
-    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .help = "invalidate all logins through this issuer, one at a time"},
-    UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, {.name = "yes", .kind = CLI_SWITCH, .help = "continue even if the cluster does not know the name"}, END};
+    {
+        .name = "issuer",
+        .value = "NAME",
+        .kind = CLI_TEXT,
+        .help = "invalidate all logins through this issuer, one at a time",
+    },
+    UNTIL_FLAG,
+    WAIT_FLAG,
+    REQUEST_ID_FLAG,
+    {.name = "yes", .kind = CLI_SWITCH, .help = "continue even if the cluster does not know the name"},
+    END,
+};
 EXAMPLES(logout_examples) = {
-    {"log a user out after their laptop was stolen", "lapse logout user:dev1 --reason \"laptop stolen\"", OPERATOR, NULL, 3},
-    {"invalidate all logins of an issuer that has reached its login limit", "lapse logout --issuer kubernetes --reason \"made-up service accounts\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {
+        .what = "log a user out after their laptop was stolen",
+        .text = "lapse logout user:dev1 --reason \"laptop stolen\"",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    {
+        .what = "invalidate all logins of an issuer that has reached its login limit",
+        .text = "lapse logout --issuer kubernetes --reason \"made-up service accounts\"",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_logout = {
-    "logout", "[PRINCIPAL]", 0, 1, "invalidate logins immediately, on all machines",
-    "Invalidates your own logins. Operators can also log out other users. The keys of those logins and the tokens that they obtained are rejected from then on, and their connections are closed. Grants remain valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`. A logout has no effect on access that uses no certificate, such as sudo and ssh.",
-    logout_flags, logout_examples, cmd_logout, true};
+    .name = "logout",
+    .operands = "[PRINCIPAL]",
+    .operands_max = 1,
+    .summary = "invalidate logins immediately, on all machines",
+    .details = "Invalidates your own logins. Operators can also log out other users. The keys of those logins and the "
+               "tokens that they obtained are rejected from then on, and their connections are closed. Grants remain "
+               "valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`. "
+               "A logout has no effect on access that uses no certificate, such as sudo and ssh.",
+    .flags = logout_flags,
+    .examples = logout_examples,
+    .run = cmd_logout,
+    .remote = true,
+};
 
 EXAMPLES(logins_examples) = {
-    {"list the active logins", "lapse logins", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "list the active logins", .text = "lapse logins", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_logins = {
-    "logins", "", 0, 0, "list the active logins", "You see your own logins. Operators and auditors see all logins.", NULL, logins_examples, cmd_logins, true, .reads = true};
-/* clang-format on */
+    .name = "logins",
+    .operands = "",
+    .summary = "list the active logins",
+    .details = "You see your own logins. Operators and auditors see all logins.",
+    .examples = logins_examples,
+    .run = cmd_logins,
+    .remote = true,
+    .reads = true,
+};

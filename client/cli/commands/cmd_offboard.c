@@ -195,14 +195,40 @@ static int cmd_offboard(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag offboard_flags[] = {
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "the reason, which is recorded in the audit log"},
-    UNTIL_FLAG, WAIT_FLAG, YES_FLAG, REQUEST_ID_FLAG, END};
+    {
+        .name = "reason",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "the reason, which is recorded in the audit log",
+    },
+    UNTIL_FLAG,
+    WAIT_FLAG,
+    YES_FLAG,
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(offboard_examples) = {
-    {"offboard a user who has left the company", "lapse offboard user:dev2 --reason \"left the company\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "offboard a user who has left the company",
+        .text = "lapse offboard user:dev2 --reason \"left the company\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_offboard = {
-    "offboard", "PRINCIPAL", 1, 1, "remove all access of a user in one step, and print the evidence",
-    "Locks the user indefinitely, revokes the user's grants and those that the user requested for others, and cancels pending requests. It also removes the user's eligibility and the roles that are bound to exactly the user's names. The command prints each committed change. You cannot offboard yourself. Requires the operator role. The exit codes are those of `lapse revoke`.",
-    offboard_flags, offboard_examples, cmd_offboard, true};
-/* clang-format on */
+    .name = "offboard",
+    .operands = "PRINCIPAL",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "remove all access of a user in one step, and print the evidence",
+    .details = "Locks the user indefinitely, revokes the user's grants and those that the user requested for others, "
+               "and cancels pending requests. It also removes the user's eligibility and the roles that are bound to "
+               "exactly the user's names. The command prints each committed change. You cannot offboard yourself. "
+               "Requires the operator role. The exit codes are those of `lapse revoke`.",
+    .flags = offboard_flags,
+    .examples = offboard_examples,
+    .run = cmd_offboard,
+    .remote = true,
+};

@@ -110,20 +110,66 @@ static int cmd_open(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag open_flags[] = {
-    {.name = "old-nodes-stopped", .kind = CLI_SWITCH, .help = "confirm that no node of the old cluster is running or can start again"},
-    {.name = "recovery-key", .value = "FILE", .kind = CLI_FILE, .help = "the private recovery key, so that enforcement points accept the restored cluster automatically"},
-    {.name = "export", .value = "FILE,...", .kind = CLI_LIST, .help = "audit exports that are newer than the backup; the revocations, removals and locks in them are reapplied"},
-    {.name = "accept-missing-changes", .kind = CLI_SWITCH, .help = "open the cluster although the exports contain changes that cannot be reapplied automatically, such as a new deny rule"},
-    KEYS_FLAG, PASSPHRASE_FLAG,
-    {.name = "unsigned", .kind = CLI_SWITCH, .help = "open the restored cluster without the recovery key, if the key is lost; enforcement points of the old cluster deny all access until they are restarted without their saved state"},
-    REQUEST_ID_FLAG, END};
+    {
+        .name = "old-nodes-stopped",
+        .kind = CLI_SWITCH,
+        .help = "confirm that no node of the old cluster is running or can start again",
+    },
+    {
+        .name = "recovery-key",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "the private recovery key, so that enforcement points accept the restored cluster automatically",
+    },
+    {
+        .name = "export",
+        .value = "FILE,...",
+        .kind = CLI_LIST,
+        .help = "audit exports that are newer than the backup; the revocations, removals and locks in them are "
+                "reapplied",
+    },
+    {
+        .name = "accept-missing-changes",
+        .kind = CLI_SWITCH,
+        .help = "open the cluster although the exports contain changes that cannot be reapplied automatically, such "
+                "as a new deny rule",
+    },
+    KEYS_FLAG,
+    PASSPHRASE_FLAG,
+    {
+        .name = "unsigned",
+        .kind = CLI_SWITCH,
+        .help = "open the restored cluster without the recovery key, if the key is lost; enforcement points of the "
+                "old cluster deny all access until they are restarted without their saved state",
+    },
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(open_examples) = {
-    {"show the restored state, without changing anything", "lapse cluster open", OPERATOR, NULL, -1},
-    {"open the cluster to all users", "lapse cluster open --recovery-key recovery/recovery.key --old-nodes-stopped", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {
+        .what = "show the restored state, without changing anything",
+        .text = "lapse cluster open",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    {
+        .what = "open the cluster to all users",
+        .text = "lapse cluster open --recovery-key recovery/recovery.key --old-nodes-stopped",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_open = {
-    "cluster open", "", 0, 0, "open a restored cluster to all users",
-    "A cluster created by `lapsed restore` or `lapsed recover` serves only operators at first, so that they can check it. Enforcement points accept it once the recovery key has signed its new epoch. Requires the operator role.",
-    open_flags, open_examples, cmd_open, true};
-/* clang-format on */
+    .name = "cluster open",
+    .operands = "",
+    .summary = "open a restored cluster to all users",
+    .details = "A cluster created by `lapsed restore` or `lapsed recover` serves only operators at first, so that "
+               "they can check it. Enforcement points accept it once the recovery key has signed its new epoch. "
+               "Requires the operator role.",
+    .flags = open_flags,
+    .examples = open_examples,
+    .run = cmd_open,
+    .remote = true,
+};

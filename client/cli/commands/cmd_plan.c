@@ -221,34 +221,101 @@ static int cmd_plan(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag plan_flags[] = {
-    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the directory for the deployment plan (the generated installation files); keep it for the lifetime of the cluster"},
-    {.name = "database", .value = "HOST[:PORT]/NAME", .kind = CLI_LIST, .help = "put a proxy in front of this PostgreSQL database, on its machine; PORT is the server's port (default: 5432); may be repeated"},
-    {.name = "backup", .value = "HOST", .kind = CLI_TEXT, .help = "the machine that takes a nightly backup; its certificate gets the operator role"},
-    {.name = "packages", .value = "DIR", .kind = CLI_DIRECTORY, .help = "copy the packages in this directory to the machines (default: the machines' own apt sources)"},
-    {.name = "archive", .value = "FILE", .kind = CLI_FILE, .help = "install this relocatable archive on the machines instead of Debian packages; the machines need systemd, bash and openssl"},
+    {
+        .name = "out",
+        .value = "DIR",
+        .kind = CLI_DIRECTORY,
+        .required = true,
+        .help = "the directory for the deployment plan (the generated installation files); keep it for the lifetime "
+                "of the cluster",
+    },
+    {
+        .name = "database",
+        .value = "HOST[:PORT]/NAME",
+        .kind = CLI_LIST,
+        .help = "put a proxy in front of this PostgreSQL database, on its machine; PORT is the server's port "
+                "(default: 5432); may be repeated",
+    },
+    {
+        .name = "backup",
+        .value = "HOST",
+        .kind = CLI_TEXT,
+        .help = "the machine that takes a nightly backup; its certificate gets the operator role",
+    },
+    {
+        .name = "packages",
+        .value = "DIR",
+        .kind = CLI_DIRECTORY,
+        .help = "copy the packages in this directory to the machines (default: the machines' own apt sources)",
+    },
+    {
+        .name = "archive",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "install this relocatable archive on the machines instead of Debian packages; the machines need "
+                "systemd, bash and openssl",
+    },
     {.name = "add", .kind = CLI_SWITCH, .help = "add the hosts to the deployment plan, as new nodes"},
-    {.name = "replace", .value = "OLD-HOST", .kind = CLI_TEXT, .help = "remove the node on this host, revoke its certificates, and add a node on HOST, which may be the same host"},
-    {.name = "external-ca", .value = "FILE", .kind = CLI_FILE, .help = "the certificate of your company's CA (PEM); run.sh then stops until that CA has signed the certificate requests"},
+    {
+        .name = "replace",
+        .value = "OLD-HOST",
+        .kind = CLI_TEXT,
+        .help = "remove the node on this host, revoke its certificates, and add a node on HOST, which may be the same "
+                "host",
+    },
+    {
+        .name = "external-ca",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "the certificate of your company's CA (PEM); run.sh then stops until that CA has signed the "
+                "certificate requests",
+    },
     {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "the cluster's name (default: the directory's name)"},
-    {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .help = "the SPIFFE trust domain (default: the first host's domain)"},
-    {.name = "metrics-from", .value = "NETWORK,...", .kind = CLI_TEXT, .help = "the networks that may read a new proxy's metrics (default: the private networks)"},
-    END};
+    {
+        .name = "domain",
+        .value = "DOMAIN",
+        .kind = CLI_TEXT,
+        .help = "the SPIFFE trust domain (default: the first host's domain)",
+    },
+    {
+        .name = "metrics-from",
+        .value = "NETWORK,...",
+        .kind = CLI_TEXT,
+        .help = "the networks that may read a new proxy's metrics (default: the private networks)",
+    },
+    END,
+};
 EXAMPLES(plan_examples) = {
-    {"plan three nodes, a database proxy and backups", "lapse cluster plan --out prod lapse1.example.org lapse2.example.org lapse3.example.org --database db1.example.org/orders --backup backup.example.org", "", NULL, 0},
-    {"replace a lost machine", "lapse cluster plan --out test a.example.org b.example.org c.example.org && lapse cluster plan --out test --replace b.example.org d.example.org", "", NULL, 0},
-    NO_EXAMPLES};
+    {
+        .what = "plan three nodes, a database proxy and backups",
+        .text = "lapse cluster plan --out prod lapse1.example.org lapse2.example.org lapse3.example.org --database "
+                "db1.example.org/orders --backup backup.example.org",
+        .as = "",
+    },
+    {
+        .what = "replace a lost machine",
+        .text = "lapse cluster plan --out test a.example.org b.example.org c.example.org && lapse cluster plan --out "
+                "test --replace b.example.org d.example.org",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_plan = {
-    "cluster plan", "[HOST[:PORT]...]", 0, LIMIT_PEERS, "write the files that install a cluster",
-    "The command changes no machine. Each HOST becomes a node; use the names by which your ssh, the other nodes and "
-    "the clients reach the hosts. A node listens on PORT (default: 7400) and the next three ports. An IPv6 address with a port needs brackets, as in [2001:db8::1]:7500. "
-    "DIR receives one directory per machine, with its configuration and a short "
-    "install.sh. The script run.sh in DIR copies them to the machines with your ssh. Ansible and cloud-init can use "
-    "the same files.\n\n"
-    "Each machine generates its own keys, and only signing requests leave the machine. The CA stays in DIR/pki, "
-    "encrypted with a passphrase.\n\n"
-    "To change the plan, run the command again and then run run.sh. Your changes to the configuration files in DIR are "
-    "preserved, but the scripts are overwritten.",
-    plan_flags, plan_examples, cmd_plan, false};
-/* clang-format on */
+    .name = "cluster plan",
+    .operands = "[HOST[:PORT]...]",
+    .operands_max = LIMIT_PEERS,
+    .summary = "write the files that install a cluster",
+    .details = "The command changes no machine. Each HOST becomes a node; use the names by which your ssh, the other "
+               "nodes and the clients reach the hosts. A node listens on PORT (default: 7400) and the next three "
+               "ports. An IPv6 address with a port needs brackets, as in [2001:db8::1]:7500. DIR receives one "
+               "directory per machine, with its configuration and a short install.sh. The script run.sh in DIR copies "
+               "them to the machines with your ssh. Ansible and cloud-init can use the same files.\n\n"
+               "Each machine generates its own keys, and only signing requests leave the machine. The CA stays in "
+               "DIR/pki, encrypted with a passphrase.\n\n"
+               "To change the plan, run the command again and then run run.sh. Your changes to the configuration "
+               "files in DIR are preserved, but the scripts are overwritten.",
+    .flags = plan_flags,
+    .examples = plan_examples,
+    .run = cmd_plan,
+};

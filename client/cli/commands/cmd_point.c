@@ -1,39 +1,93 @@
 /* The flags and help of lapse agent, proxy and provisioner. Their code is in client/enforce/. */
 #include "client/cli/command.h"
 
-/* clang-format off */
 static const struct cli_flag agent_flags[] = {
     {.name = "config", .value = "FILE", .kind = CLI_FILE, .help = "the configuration file; see lapse-agent(5)"},
     {.name = "check-config", .kind = CLI_SWITCH, .help = "validate the configuration, then exit"},
-    {.name = "check", .kind = CLI_SWITCH, .help = "validate the configuration, list the PAM services that allow access without a grant, then exit"},
+    {
+        .name = "check",
+        .kind = CLI_SWITCH,
+        .help = "validate the configuration, list the PAM services that allow access without a grant, then exit",
+    },
     {.name = "example", .kind = CLI_SWITCH, .help = "print an example configuration, then exit"},
-    {.name = "accept-new-history", .kind = CLI_SWITCH, .help = "accept that the cluster's history has changed, and set the saved state aside; investigate the cause first"},
-    END};
+    {
+        .name = "accept-new-history",
+        .kind = CLI_SWITCH,
+        .help = "accept that the cluster's history has changed, and set the saved state aside; investigate the cause "
+                "first",
+    },
+    END,
+};
 EXAMPLES(agent_examples) = {
-    {"write an example configuration to a file", "lapse agent --example >agent.conf", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "write an example configuration to a file", .text = "lapse agent --example >agent.conf", .as = ""},
+    NO_EXAMPLES,
+};
 const struct cli_command command_agent = {
-    "agent", "", 0, 0, "run a sidecar that checks access for proxies and programs on this machine",
-    "The agent is an enforcement point for nginx (auth_request), HAProxy, Envoy (ext_authz) and other programs. It runs until SIGTERM, and SIGHUP reloads the configuration. It logs to standard error.\n\nWith --check, the exit code is 1 if a check fails.",
-    agent_flags, agent_examples, OWN_EXECUTABLE, false};
+    .name = "agent",
+    .operands = "",
+    .summary = "run a sidecar that checks access for proxies and programs on this machine",
+    .details = "The agent is an enforcement point for nginx (auth_request), HAProxy, Envoy (ext_authz) and other "
+               "programs. It runs until SIGTERM, and SIGHUP reloads the configuration. It logs to standard error.\n\n"
+               "With --check, the exit code is 1 if a check fails.",
+    .flags = agent_flags,
+    .examples = agent_examples,
+    .run = OWN_EXECUTABLE,
+};
 
 static const struct cli_flag database_point_flags[] = {
     {.name = "config", .value = "FILE", .kind = CLI_FILE, .help = "the configuration file"},
     {.name = "check-config", .kind = CLI_SWITCH, .help = "validate the configuration, then exit"},
-    {.name = "check", .kind = CLI_SWITCH, .help = "validate the configuration, check the database servers, list the access that exists there without a grant, then exit"},
+    {
+        .name = "check",
+        .kind = CLI_SWITCH,
+        .help = "validate the configuration, check the database servers, list the access that exists there without a "
+                "grant, then exit",
+    },
     {.name = "example", .kind = CLI_SWITCH, .help = "print an example configuration, then exit"},
-    {.name = "accept-new-history", .kind = CLI_SWITCH, .help = "accept that the cluster's history has changed, and set the saved state aside; investigate the cause first"},
-    END};
+    {
+        .name = "accept-new-history",
+        .kind = CLI_SWITCH,
+        .help = "accept that the cluster's history has changed, and set the saved state aside; investigate the cause "
+                "first",
+    },
+    END,
+};
 EXAMPLES(provisioner_examples) = {
-    {"write an example configuration to a file", "lapse provisioner --example >provisioner.conf", "", NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "write an example configuration to a file",
+        .text = "lapse provisioner --example >provisioner.conf",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_provisioner = {
-    "provisioner", "", 0, 0, "assign database roles when grants start, and remove them when grants end",
-    "The provisioner is an enforcement point for PostgreSQL and MariaDB where a proxy cannot be used. It supports any other system through a program that you write. When a grant ends, the provisioner removes its role and terminates all of the subject's connections to that server. It runs until SIGTERM, which leaves the roles unchanged. lapse-provisioner(5) describes the configuration.\n\nWith --check, the exit code is 1 if a check fails.",
-    database_point_flags, provisioner_examples, OWN_EXECUTABLE, false};
+    .name = "provisioner",
+    .operands = "",
+    .summary = "assign database roles when grants start, and remove them when grants end",
+    .details = "The provisioner is an enforcement point for PostgreSQL and MariaDB where a proxy cannot be used. It "
+               "supports any other system through a program that you write. When a grant ends, the provisioner "
+               "removes its role and terminates all of the subject's connections to that server. It runs until "
+               "SIGTERM, which leaves the roles unchanged. lapse-provisioner(5) describes the configuration.\n\n"
+               "With --check, the exit code is 1 if a check fails.",
+    .flags = database_point_flags,
+    .examples = provisioner_examples,
+    .run = OWN_EXECUTABLE,
+};
 
 EXAMPLES(proxy_examples) = {
-    {"write an example configuration to a file", "lapse proxy --example >proxy.conf", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "write an example configuration to a file", .text = "lapse proxy --example >proxy.conf", .as = ""},
+    NO_EXAMPLES,
+};
 const struct cli_command command_proxy = {
-    "proxy", "", 0, 0, "run a database proxy that terminates sessions when access ends",
-    "The proxy is an enforcement point for PostgreSQL. A client presents a certificate, or a grant's token as the password, and gets the database role for its action. On SIGTERM the proxy waits for the open sessions before it exits, and on SIGINT it terminates them. SIGHUP reloads the configuration and the certificates, and reopens the statement logs. lapse-proxy(5) describes the configuration.\n\nWith --check, the exit code is 1 if a check fails.",
-    database_point_flags, proxy_examples, OWN_EXECUTABLE, false};
-/* clang-format on */
+    .name = "proxy",
+    .operands = "",
+    .summary = "run a database proxy that terminates sessions when access ends",
+    .details = "The proxy is an enforcement point for PostgreSQL. A client presents a certificate, or a grant's token "
+               "as the password, and gets the database role for its action. On SIGTERM the proxy waits for the open "
+               "sessions before it exits, and on SIGINT it terminates them. SIGHUP reloads the configuration and the "
+               "certificates, and reopens the statement logs. lapse-proxy(5) describes the configuration.\n\n"
+               "With --check, the exit code is 1 if a check fails.",
+    .flags = database_point_flags,
+    .examples = proxy_examples,
+    .run = OWN_EXECUTABLE,
+};

@@ -324,52 +324,155 @@ static int cmd_policy_example(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag policy_example_flags[] = {
     {.name = "tests", .kind = CLI_SWITCH, .help = "print the tests of the example policy"},
     {.name = "starter", .kind = CLI_SWITCH, .help = "print the restrictive policy that new clusters start with"},
-    END};
+    END,
+};
 EXAMPLES(policy_example_examples) = {
-    {"write an example policy to a file", "lapse policy example >production.yaml", "", NULL, 0},
-    {"write the tests of the example policy to a file", "lapse policy example --tests >production-tests.yaml", "", NULL, 0},
-    {"write the starter policy, for a cluster that has no policy yet", "lapse policy example --starter >starter.yaml", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "write an example policy to a file", .text = "lapse policy example >production.yaml", .as = ""},
+    {
+        .what = "write the tests of the example policy to a file",
+        .text = "lapse policy example --tests >production-tests.yaml",
+        .as = "",
+    },
+    {
+        .what = "write the starter policy, for a cluster that has no policy yet",
+        .text = "lapse policy example --starter >starter.yaml",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_policy_example = {
-    "policy example", "", 0, 0, "print an example policy, or its tests", NULL, policy_example_flags, policy_example_examples, cmd_policy_example, false};
+    .name = "policy example",
+    .operands = "",
+    .summary = "print an example policy, or its tests",
+    .flags = policy_example_flags,
+    .examples = policy_example_examples,
+    .run = cmd_policy_example,
+};
 
 static const struct cli_flag policy_apply_flags[] = {
     {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "fail unless this is the current version"},
-    {.name = "source", .value = "TEXT", .kind = CLI_TEXT, .help = "the origin of the files, such as a repository and commit, which is recorded in the audit log"},
+    {
+        .name = "source",
+        .value = "TEXT",
+        .kind = CLI_TEXT,
+        .help = "the origin of the files, such as a repository and commit, which is recorded in the audit log",
+    },
     {.name = "dry-run", .kind = CLI_SWITCH, .help = "only show what would change"},
-    WAIT_FLAG, REQUEST_ID_FLAG, END};
+    WAIT_FLAG,
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(policy_apply_examples) = {
-    {"show what would change", "lapse policy apply production.yaml --dry-run", OPERATOR, NULL, 0},
-    {"apply a policy from a pipeline; an unchanged policy is skipped", "lapse policy apply production.yaml --source policies@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "show what would change", .text = "lapse policy apply production.yaml --dry-run", .as = OPERATOR},
+    {
+        .what = "apply a policy from a pipeline; an unchanged policy is skipped",
+        .text = "lapse policy apply production.yaml --source policies@1f3c9a2",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_policy_apply = {
-    "policy apply", "FILE...", 1, CLI_OPERANDS_MAX, "apply policies", "Each policy replaces the policy with the same name, as its next version. All files are validated before the first is applied. A policy that differs from the current version only in its source is skipped. If a policy revokes grants, the command waits for the revocation and has the exit codes of `lapse revoke`. Requires the operator role. lapse-policy(5) describes the file format.",
-    policy_apply_flags, policy_apply_examples, cmd_policy_apply, true};
+    .name = "policy apply",
+    .operands = "FILE...",
+    .operands_min = 1,
+    .operands_max = CLI_OPERANDS_MAX,
+    .summary = "apply policies",
+    .details = "Each policy replaces the policy with the same name, as its next version. All files are validated "
+               "before the first is applied. A policy that differs from the current version only in its source is "
+               "skipped. If a policy revokes grants, the command waits for the revocation and has the exit codes of "
+               "`lapse revoke`. Requires the operator role. lapse-policy(5) describes the file format.",
+    .flags = policy_apply_flags,
+    .examples = policy_apply_examples,
+    .run = cmd_policy_apply,
+    .remote = true,
+};
 
 static const struct cli_flag policy_list_flags[] = {
-    {.name = "mine", .kind = CLI_SWITCH, .help = "list the access that you may request, with the maximum duration and the approvers"}, END};
+    {
+        .name = "mine",
+        .kind = CLI_SWITCH,
+        .help = "list the access that you may request, with the maximum duration and the approvers",
+    },
+    END,
+};
 EXAMPLES(policy_list_examples) = {
-    {"list the current policies", "lapse policy list", OPERATOR, NULL, 0},
-    {"list the access that you may request", "lapse policy list --mine", DEV, NULL, 0}, NO_EXAMPLES};
+    {.what = "list the current policies", .text = "lapse policy list", .as = OPERATOR},
+    {.what = "list the access that you may request", .text = "lapse policy list --mine", .as = DEV},
+    NO_EXAMPLES,
+};
 const struct cli_command command_policy_list = {
-    "policy list", "", 0, 0, "list the current policies, or the access that you may request", "Operators, auditors and approvers see all policies. Other users, and any user with --mine, see the rules that allow their own requests.", policy_list_flags, policy_list_examples, cmd_policy_list, true, .reads = true};
+    .name = "policy list",
+    .operands = "",
+    .summary = "list the current policies, or the access that you may request",
+    .details = "Operators, auditors and approvers see all policies. Other users, and any user with --mine, see the "
+               "rules that allow their own requests.",
+    .flags = policy_list_flags,
+    .examples = policy_list_examples,
+    .run = cmd_policy_list,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag policy_show_flags[] = {
-    {.name = "version", .value = "N", .kind = CLI_NUMBER, .help = "print this version, from the audit log (default: the current version)"},
-    END};
+    {
+        .name = "version",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .help = "print this version, from the audit log (default: the current version)",
+    },
+    END,
+};
 EXAMPLES(policy_show_examples) = {
-    {"print a policy as a YAML file", "lapse policy show production", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "print a policy as a YAML file", .text = "lapse policy show production", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_policy_show = {
-    "policy show", "NAME", 1, 1, "print a policy as a file", "Requires the operator, auditor or approver role. --version requires the operator or auditor role.", policy_show_flags, policy_show_examples, cmd_policy_show, true, .reads = true};
+    .name = "policy show",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "print a policy as a file",
+    .details = "Requires the operator, auditor or approver role. --version requires the operator or auditor role.",
+    .flags = policy_show_flags,
+    .examples = policy_show_examples,
+    .run = cmd_policy_show,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag policy_remove_flags[] = {
-    {.name = "last", .kind = CLI_SWITCH, .help = "remove the policy even if it is the last one; the built-in rule then lets requesters request any access"},
+    {
+        .name = "last",
+        .kind = CLI_SWITCH,
+        .help = "remove the policy even if it is the last one; the built-in rule then lets requesters request any "
+                "access",
+    },
     REASON_FLAG,
-    REQUEST_ID_FLAG, END};
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(policy_remove_examples) = {
-    {"remove the last policy, so that the built-in rule applies again", "lapse policy remove production --last --reason \"moved to another cluster\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "remove the last policy, so that the built-in rule applies again",
+        .text = "lapse policy remove production --last --reason \"moved to another cluster\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_policy_remove = {
-    "policy remove", "NAME", 1, 1, "remove a policy", "Grants under the policy remain active. Without any policy, the built-in rule applies: every requester may request any access, and one approver decides. Removing the last policy therefore requires --last. Requires the operator role.", policy_remove_flags, policy_remove_examples, cmd_policy_remove, true};
-/* clang-format on */
+    .name = "policy remove",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "remove a policy",
+    .details = "Grants under the policy remain active. Without any policy, the built-in rule applies: every requester "
+               "may request any access, and one approver decides. Removing the last policy therefore requires --last. "
+               "Requires the operator role.",
+    .flags = policy_remove_flags,
+    .examples = policy_remove_examples,
+    .run = cmd_policy_remove,
+    .remote = true,
+};

@@ -254,19 +254,45 @@ static int cmd_policy_diff(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag policy_test_flags[] = {
     {.name = "verbose", .kind = CLI_SWITCH, .help = "also show the tests that passed"},
-    END};
+    END,
+};
 EXAMPLES(policy_test_examples) = {
-    {"test the policies in the CI pipeline of their repository", "lapse policy test production-tests.yaml production.yaml", "", NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "test the policies in the CI pipeline of their repository",
+        .text = "lapse policy test production-tests.yaml production.yaml",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_policy_test = {
-    "policy test", "TESTS-FILE POLICY-FILE...", 2, CLI_OPERANDS_MAX, "check policies against expected decisions, offline",
-    "Prints the tests that failed, and exits with code 1 if there are any. The command evaluates requests with the same code as the cluster. lapse-policy(5) describes both file formats.", policy_test_flags, policy_test_examples, cmd_policy_test, false};
+    .name = "policy test",
+    .operands = "TESTS-FILE POLICY-FILE...",
+    .operands_min = 2,
+    .operands_max = CLI_OPERANDS_MAX,
+    .summary = "check policies against expected decisions, offline",
+    .details = "Prints the tests that failed, and exits with code 1 if there are any. The command evaluates requests "
+               "with the same code as the cluster. lapse-policy(5) describes both file formats.",
+    .flags = policy_test_flags,
+    .examples = policy_test_examples,
+    .run = cmd_policy_test,
+};
 
 EXAMPLES(policy_diff_examples) = {
-    {"review a policy before applying it", "lapse policy diff production.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "review a policy before applying it", .text = "lapse policy diff production.yaml", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_policy_diff = {
-    "policy diff", "FILE...", 1, CLI_OPERANDS_MAX, "show what applying policies would change, and which live grants it affects",
-    "Compares the files with the current policies, and checks each live grant and pending request against the files. It also lists the requesters who lose the right to request access. Both checks ignore limits and eligibility.", NULL, policy_diff_examples, cmd_policy_diff, true};
-/* clang-format on */
+    .name = "policy diff",
+    .operands = "FILE...",
+    .operands_min = 1,
+    .operands_max = CLI_OPERANDS_MAX,
+    .summary = "show what applying policies would change, and which live grants it affects",
+    .details = "Compares the files with the current policies, and checks each live grant and pending request against "
+               "the files. It also lists the requesters who lose the right to request access. Both checks ignore "
+               "limits and eligibility.",
+    .examples = policy_diff_examples,
+    .run = cmd_policy_diff,
+    .remote = true,
+};

@@ -155,32 +155,75 @@ static int cmd_profile(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag profile_add_flags[] = {
     CLUSTER_FLAGS,
     {.name = "yes", .kind = CLI_SWITCH, .help = "save the profile without contacting the cluster"},
-    END};
+    END,
+};
 EXAMPLES(profile_add_examples) = {
-    {"save the settings from the environment as a profile", "lapse profile add dev", DEV, NULL, 0},
-    {"save a profile for a cluster that is not reachable yet",
-     "lapse profile add prod --endpoints lapse1.example.org:7400,lapse2.example.org:7400 --ca ca.pem --cert dev1.pem --key dev1.key --yes", DEV, NULL, 0}, NO_EXAMPLES};
+    {.what = "save the settings from the environment as a profile", .text = "lapse profile add dev", .as = DEV},
+    {
+        .what = "save a profile for a cluster that is not reachable yet",
+        .text = "lapse profile add prod --endpoints lapse1.example.org:7400,lapse2.example.org:7400 --ca ca.pem "
+                "--cert dev1.pem --key dev1.key --yes",
+        .as = DEV,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_profile_add = {
-    "profile add", "NAME", 1, 1, "save a cluster's settings under a name",
-    "Commands use the settings of the current profile, unless a flag or an environment variable overrides them. A profile that is selected with --profile also overrides the environment variables. The first profile that you add becomes the current profile.\n\nThe command checks your identity with the cluster, and saves nothing if the cluster does not respond. Profiles are stored in ~/.config/lapse/config, or in $XDG_CONFIG_HOME/lapse/config, which only you can read.",
-    profile_add_flags, profile_add_examples, cmd_profile, false};
+    .name = "profile add",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "save a cluster's settings under a name",
+    .details = "Commands use the settings of the current profile, unless a flag or an environment variable overrides "
+               "them. A profile that is selected with --profile also overrides the environment variables. The first "
+               "profile that you add becomes the current profile.\n\n"
+               "The command checks your identity with the cluster, and saves nothing if the cluster does not respond. "
+               "Profiles are stored in ~/.config/lapse/config, or in $XDG_CONFIG_HOME/lapse/config, which only you "
+               "can read.",
+    .flags = profile_add_flags,
+    .examples = profile_add_examples,
+    .run = cmd_profile,
+};
 
 EXAMPLES(profile_use_examples) = {
-    {"make dev the current profile", "lapse profile use dev", DEV, NULL, 0}, NO_EXAMPLES};
+    {.what = "make dev the current profile", .text = "lapse profile use dev", .as = DEV},
+    NO_EXAMPLES,
+};
 const struct cli_command command_profile_use = {
-    "profile use", "NAME", 1, 1, "select the current profile", NULL, NULL, profile_use_examples, cmd_profile, false};
+    .name = "profile use",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "select the current profile",
+    .examples = profile_use_examples,
+    .run = cmd_profile,
+};
 
 EXAMPLES(profile_list_examples) = {
-    {"list the profiles, and show which one is in use", "lapse profile list", DEV, NULL, 0}, NO_EXAMPLES};
+    {.what = "list the profiles, and show which one is in use", .text = "lapse profile list", .as = DEV},
+    NO_EXAMPLES,
+};
 const struct cli_command command_profile_list = {
-    "profile list", "", 0, 0, "list the profiles", NULL, NULL, profile_list_examples, cmd_profile, false};
+    .name = "profile list",
+    .operands = "",
+    .summary = "list the profiles",
+    .examples = profile_list_examples,
+    .run = cmd_profile,
+};
 
 EXAMPLES(profile_remove_examples) = {
-    {"remove the profile of a cluster that no longer exists", "lapse profile remove prod", DEV, NULL, 0}, NO_EXAMPLES};
+    {.what = "remove the profile of a cluster that no longer exists", .text = "lapse profile remove prod", .as = DEV},
+    NO_EXAMPLES,
+};
 const struct cli_command command_profile_remove = {
-    "profile remove", "NAME", 1, 1, "remove a profile", "The profile's certificate and key files are not deleted.", NULL, profile_remove_examples, cmd_profile, false};
-/* clang-format on */
+    .name = "profile remove",
+    .operands = "NAME",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "remove a profile",
+    .details = "The profile's certificate and key files are not deleted.",
+    .examples = profile_remove_examples,
+    .run = cmd_profile,
+};

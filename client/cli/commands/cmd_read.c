@@ -210,34 +210,101 @@ static int cmd_check(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 EXAMPLES(get_examples) = {
-    {"show all details of a grant", "lapse get $GRANT", DEV, "ACTIVE", 0},
-    {"print a grant as JSON, for a script", "lapse get $GRANT --output json", DEV, "ACTIVE", 0}, NO_EXAMPLES};
+    {.what = "show all details of a grant", .text = "lapse get $GRANT", .as = DEV, .grant = "ACTIVE"},
+    {
+        .what = "print a grant as JSON, for a script",
+        .text = "lapse get $GRANT --output json",
+        .as = DEV,
+        .grant = "ACTIVE",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_get = {
-    "get", GRANT_ID, 1, 1, "show one grant", "Every command accepts a unique suffix of at least 8 characters in place of a grant or task id, and prints the full id on standard error. Resolving a suffix reads all grants that you may see. Where a revision is accepted too, an argument of only digits is a revision.", NULL, get_examples, cmd_get, true, .reads = true};
+    .name = "get",
+    .operands = GRANT_ID,
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "show one grant",
+    .details = "Every command accepts a unique suffix of at least 8 characters in place of a grant or task id, and "
+               "prints the full id on standard error. Resolving a suffix reads all grants that you may see. Where a "
+               "revision is accepted too, an argument of only digits is a revision.",
+    .examples = get_examples,
+    .run = cmd_get,
+    .remote = true,
+    .reads = true,
+};
 
 static const struct cli_flag list_flags[] = {
     FILTER_FLAGS,
     {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "stop after this many grants (default: no limit)"},
-    END};
+    END,
+};
 EXAMPLES(list_examples) = {
-    {"list the active grants below db/prod", "lapse list --state ACTIVE --resource 'db/prod/*'", OPERATOR, NULL, 0},
-    {"print the ids of pending requests", "lapse list --state PENDING --output id", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "list the active grants below db/prod",
+        .text = "lapse list --state ACTIVE --resource 'db/prod/*'",
+        .as = OPERATOR,
+    },
+    {.what = "print the ids of pending requests", .text = "lapse list --state PENDING --output id", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_list = {
-    "list", "", 0, 0, "list grants", "Lists the grants that match all the given flags. With --state pending, the table shows the requester, duration, age, approvals and reason of each request.", list_flags, list_examples, cmd_list, true, .reads = true};
+    .name = "list",
+    .operands = "",
+    .summary = "list grants",
+    .details = "Lists the grants that match all the given flags. With --state pending, the table shows the requester, "
+               "duration, age, approvals and reason of each request.",
+    .flags = list_flags,
+    .examples = list_examples,
+    .run = cmd_list,
+    .remote = true,
+    .reads = true,
+};
 
+/* clang-format off */
 #define PRESENTED_FLAGS \
-    {.name = "spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "the SPIFFE ID of the client that is being checked"}, \
-    {.name = "certificate-sha256", .value = "HEX", .kind = CLI_TEXT, .help = "the SHA-256 fingerprint of that client's certificate"}, \
+    {.name = "spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, \
+     .help = "the SPIFFE ID of the client that is being checked"}, \
+    {.name = "certificate-sha256", .value = "HEX", .kind = CLI_TEXT, \
+     .help = "the SHA-256 fingerprint of that client's certificate"}, \
     {.name = "address", .value = "IP", .kind = CLI_TEXT, .help = "the IP address of that client"}
+/* clang-format on */
 static const struct cli_flag check_flags[] = {
     PRESENTED_FLAGS,
-    {.name = "token-file", .value = "FILE", .kind = CLI_FILE, .help = "a file with the checked client's bearer token, or - for standard input; only the token's grant is checked"},
-    END};
+    {
+        .name = "token-file",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "a file with the checked client's bearer token, or - for standard input; only the token's grant is "
+                "checked",
+    },
+    END,
+};
 EXAMPLES(check_examples) = {
-    {"check whether dev2 may read a database now", "lapse check user:dev2 db/prod/orders read", PROXY, NULL, CLI_DENIED},
-    {"check whether the holder of a token may read a database", "lapse check --token-file grant.token db/prod/orders read", PROXY, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "check whether dev2 may read a database now",
+        .text = "lapse check user:dev2 db/prod/orders read",
+        .as = PROXY,
+        .exit = CLI_DENIED,
+    },
+    {
+        .what = "check whether the holder of a token may read a database",
+        .text = "lapse check --token-file grant.token db/prod/orders read",
+        .as = PROXY,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_check = {
-    "check", "[SUBJECT] RESOURCE ACTION", 2, 3, "check whether a grant currently allows an action on a resource", "The exit code is 0 if access is allowed, and 2 if it is denied. With --token-file you can omit SUBJECT, which is then taken from the token's grant.", check_flags, check_examples, cmd_check, true};
-/* clang-format on */
+    .name = "check",
+    .operands = "[SUBJECT] RESOURCE ACTION",
+    .operands_min = 2,
+    .operands_max = 3,
+    .summary = "check whether a grant currently allows an action on a resource",
+    .details = "The exit code is 0 if access is allowed, and 2 if it is denied. With --token-file you can omit "
+               "SUBJECT, which is then taken from the token's grant.",
+    .flags = check_flags,
+    .examples = check_examples,
+    .run = cmd_check,
+    .remote = true,
+};

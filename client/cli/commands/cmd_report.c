@@ -161,16 +161,46 @@ static int cmd_report(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag report_flags[] = {
-    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the start of the period (default: the first record)"},
+    {
+        .name = "from",
+        .value = "TIME",
+        .kind = CLI_TIME_PAST,
+        .help = "the start of the period (default: the first record)",
+    },
     {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the end of the period (default: the last record)"},
-    DOCUMENT_FLAG, EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
+    DOCUMENT_FLAG,
+    EXPORT_FLAG,
+    ARCHIVE_FLAG,
+    KEYS_FLAG,
+    END,
+};
 EXAMPLES(report_examples) = {
-    {"print a report on the entire audit log", "lapse report", OPERATOR, "REVOKED", 0},
-    {"create an HTML report from an export", "lapse report --export audit.jsonl --keys keys.json --format html >report.html", "", NULL, 0}, NO_EXAMPLES};
+    {.what = "print a report on the entire audit log", .text = "lapse report", .as = OPERATOR, .grant = "REVOKED"},
+    {
+        .what = "create an HTML report from an export",
+        .text = "lapse report --export audit.jsonl --keys keys.json --format html >report.html",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_report = {
-    "report", "", 0, 0, "print statistics on access during a period",
-    "The report starts with the results of probes (lapse-probe(5)), failures first. It covers all access that was active during the period, even if it started earlier or ended later. It shows grants by rule and resource, their durations, the share with complete evidence, and how quickly revocations reach the enforcement points. It also lists open exposures, attestations, sessions without a reason or owner, standing access, break-glass grants and locks. With --keys, the command reads and verifies all records; otherwise it reads only the records that it needs.\n\nThe exit code is 7 if an exposure is open, if sessions at a check-only point may have outlived a revocation, or if a probe found a violation. An exposure that was resolved by evidence or by an attestation does not affect the exit code.",
-    report_flags, report_examples, cmd_report, true, "export", .reads = true};
-/* clang-format on */
+    .name = "report",
+    .operands = "",
+    .summary = "print statistics on access during a period",
+    .details = "The report starts with the results of probes (lapse-probe(5)), failures first. It covers all access "
+               "that was active during the period, even if it started earlier or ended later. It shows grants by rule "
+               "and resource, their durations, the share with complete evidence, and how quickly revocations reach "
+               "the enforcement points. It also lists open exposures, attestations, sessions without a reason or "
+               "owner, standing access, break-glass grants and locks. With --keys, the command reads and verifies all "
+               "records; otherwise it reads only the records that it needs.\n\n"
+               "The exit code is 7 if an exposure is open, if sessions at a check-only point may have outlived a "
+               "revocation, or if a probe found a violation. An exposure that was resolved by evidence or by an "
+               "attestation does not affect the exit code.",
+    .flags = report_flags,
+    .examples = report_examples,
+    .run = cmd_report,
+    .remote = true,
+    .offline = "export",
+    .reads = true,
+};

@@ -258,21 +258,76 @@ static int cmd_review(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag review_flags[] = {
-    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "the period to analyse, counted back from now"},
-    {.name = "dormant", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "report eligibility as dormant if it was unused for this duration"},
-    {.name = "expires-within", .value = "DURATION", .kind = CLI_DURATION, .fallback = "14d", .help = "list eligibility that expires within this time"},
-    {.name = "longer-than", .value = "DURATION", .kind = CLI_DURATION, .fallback = "12h", .help = "list grants longer than this"},
-    {.name = "renewal-gap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "10m", .help = "count a grant as a renewal if it begins within this time after an earlier grant for the same access ends"},
-    {.name = "min-renewals", .value = "N", .kind = CLI_NUMBER, .fallback = "3", .help = "list access that was renewed at least this many times in a row"},
-    {.name = "standing-percent", .value = "PERCENT", .kind = CLI_NUMBER, .fallback = "50", .help = "report access that was held for more than this share of the period as effectively permanent"},
-    END};
+    {
+        .name = "since",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .fallback = "30d",
+        .help = "the period to analyse, counted back from now",
+    },
+    {
+        .name = "dormant",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .fallback = "30d",
+        .help = "report eligibility as dormant if it was unused for this duration",
+    },
+    {
+        .name = "expires-within",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .fallback = "14d",
+        .help = "list eligibility that expires within this time",
+    },
+    {
+        .name = "longer-than",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .fallback = "12h",
+        .help = "list grants longer than this",
+    },
+    {
+        .name = "renewal-gap",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .fallback = "10m",
+        .help = "count a grant as a renewal if it begins within this time after an earlier grant for the same access "
+                "ends",
+    },
+    {
+        .name = "min-renewals",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .fallback = "3",
+        .help = "list access that was renewed at least this many times in a row",
+    },
+    {
+        .name = "standing-percent",
+        .value = "PERCENT",
+        .kind = CLI_NUMBER,
+        .fallback = "50",
+        .help = "report access that was held for more than this share of the period as effectively permanent",
+    },
+    END,
+};
 EXAMPLES(review_examples) = {
-    {"review the last 90 days before a recertification", "lapse review --since 90d", OPERATOR, NULL, 0},
-    {"print one finding per line, as JSON", "lapse review --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {.what = "review the last 90 days before a recertification", .text = "lapse review --since 90d", .as = OPERATOR},
+    {.what = "print one finding per line, as JSON", .text = "lapse review --output json", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_review = {
-    "review", "", 0, 0, "list unused or excessive access, to prepare a recertification",
-    "The list starts with unused access: grants that were never used at any enforcement point, and eligibility that was never requested or whose grants were never used. Next is eligibility that is dormant or expires soon. The remaining findings are broad or long grants, grants without a ticket, grants that were renewed back to back, access that is effectively permanent, and roles that are bound to wide prefixes. The findings are based on the cluster's current state and the audit log. Requires the operator or auditor role.",
-    review_flags, review_examples, cmd_review, true};
-/* clang-format on */
+    .name = "review",
+    .operands = "",
+    .summary = "list unused or excessive access, to prepare a recertification",
+    .details = "The list starts with unused access: grants that were never used at any enforcement point, and "
+               "eligibility that was never requested or whose grants were never used. Next is eligibility that is "
+               "dormant or expires soon. The remaining findings are broad or long grants, grants without a ticket, "
+               "grants that were renewed back to back, access that is effectively permanent, and roles that are bound "
+               "to wide prefixes. The findings are based on the cluster's current state and the audit log. Requires "
+               "the operator or auditor role.",
+    .flags = review_flags,
+    .examples = review_examples,
+    .run = cmd_review,
+    .remote = true,
+};

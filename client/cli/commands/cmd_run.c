@@ -42,19 +42,66 @@ static int cmd_run(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag run_flags[] = {
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .required = true, .help = "the resource that the program needs, for example db/prod/orders"},
-    {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions that the program needs, for example write"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .required = true, .help = "the maximum time that the program may run"},
+    {
+        .name = "resource",
+        .value = "RESOURCE",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "the resource that the program needs, for example db/prod/orders",
+    },
+    {
+        .name = "action",
+        .value = "ACTION,...",
+        .kind = CLI_LIST,
+        .required = true,
+        .help = "the actions that the program needs, for example write",
+    },
+    {
+        .name = "duration",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .required = true,
+        .help = "the maximum time that the program may run",
+    },
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why you need the access"},
-    ACCESS_FLAGS, YES_FLAG, END};
+    ACCESS_FLAGS,
+    YES_FLAG,
+    END,
+};
 EXAMPLES(run_examples) = {
-    {"run a migration from a pipeline", "lapse run --resource db/prod/orders --action write --duration 10m --reason \"release 4.2\" -- ./migrate --all", DEV, NULL, -1},
-    {"run a program with emergency access; LAPSE_GRANT contains the grant's id",
-     "lapse run --resource db/prod/orders --action read --duration 10m --break-glass --reason \"orders are lost\" -- sh -c 'echo \"by $LAPSE_GRANT\"'", DEV, "REVIEW", 0}, NO_EXAMPLES};
+    {
+        .what = "run a migration from a pipeline",
+        .text = "lapse run --resource db/prod/orders --action write --duration 10m --reason \"release 4.2\" -- "
+                "./migrate --all",
+        .as = DEV,
+        .exit = -1,
+    },
+    {
+        .what = "run a program with emergency access; LAPSE_GRANT contains the grant's id",
+        .text = "lapse run --resource db/prod/orders --action read --duration 10m --break-glass --reason \"orders are "
+                "lost\" -- sh -c 'echo \"by $LAPSE_GRANT\"'",
+        .as = DEV,
+        .grant = "REVIEW",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_run = {
-    "run", "-- PROGRAM [ARGUMENT...]", 0, 0, "run a program with a grant that ends when the program exits",
-    "Requests a grant that is bound to your certificate's identity, waits for the approval, and runs the program with the grant's id in LAPSE_GRANT. When the program exits, or lapse itself is killed, the grant is completed and any processes that the program left running are terminated. If access ends first, the program receives SIGTERM, and SIGKILL ten seconds later. A warning is printed on standard error a minute before the deadline.\n\nThe exit code is that of the program, or 128 plus the signal number if a signal terminated it. It is 7 if a process continues to run as another user (sudo), and 9 if the program succeeded but the grant could not be released. If access is denied, the program does not run and the exit code is 2, or 5 if the request ended in another way.",
-    run_flags, run_examples, cmd_run, true, .program = true};
-/* clang-format on */
+    .name = "run",
+    .operands = "-- PROGRAM [ARGUMENT...]",
+    .summary = "run a program with a grant that ends when the program exits",
+    .details = "Requests a grant that is bound to your certificate's identity, waits for the approval, and runs the "
+               "program with the grant's id in LAPSE_GRANT. When the program exits, or lapse itself is killed, the "
+               "grant is completed and any processes that the program left running are terminated. If access ends "
+               "first, the program receives SIGTERM, and SIGKILL ten seconds later. A warning is printed on standard "
+               "error a minute before the deadline.\n\n"
+               "The exit code is that of the program, or 128 plus the signal number if a signal terminated it. It is "
+               "7 if a process continues to run as another user (sudo), and 9 if the program succeeded but the grant "
+               "could not be released. If access is denied, the program does not run and the exit code is 2, or 5 if "
+               "the request ended in another way.",
+    .flags = run_flags,
+    .examples = run_examples,
+    .run = cmd_run,
+    .remote = true,
+    .program = true,
+};

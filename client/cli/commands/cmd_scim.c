@@ -294,56 +294,182 @@ static int cmd_scim_check(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag add_flags[] = {
-    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .required = true, .help = "the issuer whose users this SCIM client manages"}, END};
+    {
+        .name = "issuer",
+        .value = "NAME",
+        .kind = CLI_TEXT,
+        .required = true,
+        .help = "the issuer whose users this SCIM client manages",
+    },
+    END,
+};
 EXAMPLES(scim_add_examples) = {
-    {"let the company's directory report users who have left", "lapse scim add directory --issuer company", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {
+        .what = "let the company's directory report users who have left",
+        .text = "lapse scim add directory --issuer company",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_scim_add = {
-    "scim add", "CLIENT", 1, 1, "add a SCIM client, through which an identity provider disables users, and print its token",
-    "Enter the token at the identity provider, together with the URL https://HOST:PORT/scim/v2, where HOST:PORT is the nodes' listen.scim. The token is printed only once, because the cluster stores only its hash. A SCIM client can only remove access, and only from users who have an account at its issuer. Requires the operator role.",
-    add_flags, scim_add_examples, cmd_scim_add, true};
+    .name = "scim add",
+    .operands = "CLIENT",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "add a SCIM client, through which an identity provider disables users, and print its token",
+    .details = "Enter the token at the identity provider, together with the URL https://HOST:PORT/scim/v2, where "
+               "HOST:PORT is the nodes' listen.scim. The token is printed only once, because the cluster stores only "
+               "its hash. A SCIM client can only remove access, and only from users who have an account at its "
+               "issuer. Requires the operator role.",
+    .flags = add_flags,
+    .examples = scim_add_examples,
+    .run = cmd_scim_add,
+    .remote = true,
+};
 
 static const struct cli_flag rotate_flags[] = {
-    {.name = "overlap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "24h", .max = LIMIT_SCIM_OVERLAP_MS_MAX, .help = "how long the old token remains valid; at most 30d"},
-    {.name = "now", .kind = CLI_SWITCH, .help = "invalidate the old token immediately, for example because it was stolen"}, END};
+    {
+        .name = "overlap",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .fallback = "24h",
+        .max = LIMIT_SCIM_OVERLAP_MS_MAX,
+        .help = "how long the old token remains valid; at most 30d",
+    },
+    {
+        .name = "now",
+        .kind = CLI_SWITCH,
+        .help = "invalidate the old token immediately, for example because it was stolen",
+    },
+    END,
+};
 EXAMPLES(scim_rotate_examples) = {
-    {"create a new token, and keep the old one valid for an hour", "lapse scim rotate directory --overlap 1h", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {
+        .what = "create a new token, and keep the old one valid for an hour",
+        .text = "lapse scim rotate directory --overlap 1h",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_scim_rotate = {
-    "scim rotate", "CLIENT", 1, 1, "create a new token for a SCIM client, and print it",
-    "A SCIM client has at most two tokens, so a token that remains from an earlier rotation becomes invalid immediately. Requires the operator role.",
-    rotate_flags, scim_rotate_examples, cmd_scim_rotate, true};
+    .name = "scim rotate",
+    .operands = "CLIENT",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "create a new token for a SCIM client, and print it",
+    .details = "A SCIM client has at most two tokens, so a token that remains from an earlier rotation becomes "
+               "invalid immediately. Requires the operator role.",
+    .flags = rotate_flags,
+    .examples = scim_rotate_examples,
+    .run = cmd_scim_rotate,
+    .remote = true,
+};
 
 static const struct cli_flag remove_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(scim_remove_examples) = {
-    {"remove the SCIM client of a provider that is no longer used", "lapse scim remove directory --reason \"another provider\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {
+        .what = "remove the SCIM client of a provider that is no longer used",
+        .text = "lapse scim remove directory --reason \"another provider\"",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_scim_remove = {
-    "scim remove", "CLIENT", 1, 1, "remove a SCIM client, with its users and groups",
-    "The client's tokens become invalid immediately. The users that it has disabled remain disabled, and no other user loses access. Requires the operator role.",
-    remove_flags, scim_remove_examples, cmd_scim_remove, true};
+    .name = "scim remove",
+    .operands = "CLIENT",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "remove a SCIM client, with its users and groups",
+    .details = "The client's tokens become invalid immediately. The users that it has disabled remain disabled, and "
+               "no other user loses access. Requires the operator role.",
+    .flags = remove_flags,
+    .examples = scim_remove_examples,
+    .run = cmd_scim_remove,
+    .remote = true,
+};
 
-EXAMPLES(scim_list_examples) = {{"list the SCIM clients", "lapse scim list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+EXAMPLES(scim_list_examples) = {
+    {.what = "list the SCIM clients", .text = "lapse scim list", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_scim_list = {
-    "scim list", "", 0, 0, "list the SCIM clients", "Requires the operator or auditor role.",
-    NULL, scim_list_examples, cmd_scim_list, true, .reads = true};
+    .name = "scim list",
+    .operands = "",
+    .summary = "list the SCIM clients",
+    .details = "Requires the operator or auditor role.",
+    .examples = scim_list_examples,
+    .run = cmd_scim_list,
+    .remote = true,
+    .reads = true,
+};
 
 EXAMPLES(scim_check_examples) = {
-    {"check that the directory is able to disable every account", "lapse scim check directory", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {
+        .what = "check that the directory is able to disable every account",
+        .text = "lapse scim check directory",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_scim_check = {
-    "scim check", "CLIENT", 1, 1, "compare a SCIM client's users with the cluster's accounts",
-    "A SCIM client disables the account whose id equals the SCIM user's externalId. If the two differ, the identity provider reports success, but no account is disabled. The command lists each account that matches no SCIM user, and each account whose state differs between the client and the cluster. The exit code is 5 if an account is listed, and 6 if there is no account to compare. Requires the operator or auditor role.",
-    NULL, scim_check_examples, cmd_scim_check, true, .reads = true};
+    .name = "scim check",
+    .operands = "CLIENT",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "compare a SCIM client's users with the cluster's accounts",
+    .details = "A SCIM client disables the account whose id equals the SCIM user's externalId. If the two differ, the "
+               "identity provider reports success, but no account is disabled. The command lists each account that "
+               "matches no SCIM user, and each account whose state differs between the client and the cluster. The "
+               "exit code is 5 if an account is listed, and 6 if there is no account to compare. Requires the "
+               "operator or auditor role.",
+    .examples = scim_check_examples,
+    .run = cmd_scim_check,
+    .remote = true,
+    .reads = true,
+};
 
-EXAMPLES(scim_leavers_examples) = {{"list the disabled accounts", "lapse scim leavers", OPERATOR, NULL, 0}, NO_EXAMPLES};
+EXAMPLES(scim_leavers_examples) = {
+    {.what = "list the disabled accounts", .text = "lapse scim leavers", .as = OPERATOR},
+    NO_EXAMPLES,
+};
 const struct cli_command command_scim_leavers = {
-    "scim leavers", "", 0, 0, "list the accounts that SCIM clients have disabled",
-    "At the time in ROLES EXPIRE, the disabled user loses all roles and eligibility, and the state changes to retired. An account without a PERSON has never logged in, and cannot log in. Requires the operator or auditor role.",
-    NULL, scim_leavers_examples, cmd_scim_leavers, true, .reads = true};
+    .name = "scim leavers",
+    .operands = "",
+    .summary = "list the accounts that SCIM clients have disabled",
+    .details = "At the time in ROLES EXPIRE, the disabled user loses all roles and eligibility, and the state changes "
+               "to retired. An account without a PERSON has never logged in, and cannot log in. Requires the operator "
+               "or auditor role.",
+    .examples = scim_leavers_examples,
+    .run = cmd_scim_leavers,
+    .remote = true,
+    .reads = true,
+};
 
 EXAMPLES(scim_enable_examples) = {
-    {"enable a user whom the directory deleted by mistake", "lapse scim enable corp 00u1abcd --reason \"still works here\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {
+        .what = "enable a user whom the directory deleted by mistake",
+        .text = "lapse scim enable corp 00u1abcd --reason \"still works here\"",
+        .as = OPERATOR,
+        .exit = 3,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_scim_enable = {
-    "scim enable", "ISSUER ID", 2, 2, "enable an account that a SCIM client has disabled",
-    "Normally the SCIM client enables users again. It cannot do so after it has deleted a user, because creating the user again does not enable the account. Revoked grants are not restored. Roles and eligibility apply again, unless the user was retired. Requires the operator role.",
-    remove_flags, scim_enable_examples, cmd_scim_enable, true};
-/* clang-format on */
+    .name = "scim enable",
+    .operands = "ISSUER ID",
+    .operands_min = 2,
+    .operands_max = 2,
+    .summary = "enable an account that a SCIM client has disabled",
+    .details = "Normally the SCIM client enables users again. It cannot do so after it has deleted a user, because "
+               "creating the user again does not enable the account. Revoked grants are not restored. Roles and "
+               "eligibility apply again, unless the user was retired. Requires the operator role.",
+    .flags = remove_flags,
+    .examples = scim_enable_examples,
+    .run = cmd_scim_enable,
+    .remote = true,
+};

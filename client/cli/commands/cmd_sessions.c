@@ -67,26 +67,74 @@ static int cmd_sessions_end(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag sessions_flags[] = {
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only sessions of this subject"},
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only sessions on this resource; a path that ends in /* selects everything below it"},
+    {
+        .name = "resource",
+        .value = "RESOURCE",
+        .kind = CLI_TEXT,
+        .help = "only sessions on this resource; a path that ends in /* selects everything below it",
+    },
     {.name = "point", .value = "POINT-ID", .kind = CLI_TEXT, .help = "only sessions at this enforcement point"},
-    {.name = "terminated-by", .value = "GRANT-ID|REVISION", .kind = CLI_TEXT, .help = "instead of sessions, list the MCP tool calls that this revocation or lock interrupted"},
-    END};
+    {
+        .name = "terminated-by",
+        .value = "GRANT-ID|REVISION",
+        .kind = CLI_TEXT,
+        .help = "instead of sessions, list the MCP tool calls that this revocation or lock interrupted",
+    },
+    END,
+};
 EXAMPLES(sessions_examples) = {
-    {"list the open sessions", "lapse sessions", OPERATOR, NULL, 0},
-    {"show the outcome of the tool calls that were running when a grant was revoked", "lapse sessions --terminated-by $GRANT", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {.what = "list the open sessions", .text = "lapse sessions", .as = OPERATOR},
+    {
+        .what = "show the outcome of the tool calls that were running when a grant was revoked",
+        .text = "lapse sessions --terminated-by $GRANT",
+        .as = OPERATOR,
+        .grant = "REVOKED",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_sessions = {
-    "sessions", "", 0, 0, "list the open sessions, with their subjects, resources and grants",
-    "Lists the open sessions that enforcement points have reported. The sessions of an absent point are not listed, although they may still be open; see `lapse exposures`. You see your own sessions. Operators, auditors and approvers see all sessions.\n\nWith --terminated-by, the command shows whether each tool call was terminated or only received a cancellation request, and how long after the revocation. Specify the revocation as for `lapse barrier`. The exit code is that of `lapse barrier`.",
-    sessions_flags, sessions_examples, cmd_sessions, true, .reads = true};
+    .name = "sessions",
+    .operands = "",
+    .summary = "list the open sessions, with their subjects, resources and grants",
+    .details = "Lists the open sessions that enforcement points have reported. The sessions of an absent point are "
+               "not listed, although they may still be open; see `lapse exposures`. You see your own sessions. "
+               "Operators, auditors and approvers see all sessions.\n\n"
+               "With --terminated-by, the command shows whether each tool call was terminated or only received a "
+               "cancellation request, and how long after the revocation. Specify the revocation as for `lapse "
+               "barrier`. The exit code is that of `lapse barrier`.",
+    .flags = sessions_flags,
+    .examples = sessions_examples,
+    .run = cmd_sessions,
+    .remote = true,
+    .reads = true,
+};
 
 EXAMPLES(sessions_end_examples) = {
-    {"terminate all sessions on a database, one at a time", "lapse sessions --resource db/prod/orders --output id | xargs -r -n 1 lapse sessions terminate --reason \"a restart at noon\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "terminate all sessions on a database, one at a time",
+        .text = "lapse sessions --resource db/prod/orders --output id | xargs -r -n 1 lapse sessions terminate "
+                "--reason \"a restart at noon\"",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_sessions_terminate = {
-    "sessions terminate", "SESSION", 1, 1, "terminate one session without revoking its grant",
-    "SESSION is an id from `lapse sessions`. The command returns when the enforcement point has terminated the session. The user sees the reason, and may reconnect while the grant is active. To prevent that, revoke the grant. Requires the operator role, except for your own sessions.\n\nThe exit code is 4 if the point has not terminated the session within --timeout; the point may be disconnected or unable to terminate it. The exit code is 7 if the point is absent and the session may still be open, or if the cancellation of a tool call was only requested.",
-    reason_flags, sessions_end_examples, cmd_sessions_end, true};
-/* clang-format on */
+    .name = "sessions terminate",
+    .operands = "SESSION",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "terminate one session without revoking its grant",
+    .details = "SESSION is an id from `lapse sessions`. The command returns when the enforcement point has terminated "
+               "the session. The user sees the reason, and may reconnect while the grant is active. To prevent that, "
+               "revoke the grant. Requires the operator role, except for your own sessions.\n\n"
+               "The exit code is 4 if the point has not terminated the session within --timeout; the point may be "
+               "disconnected or unable to terminate it. The exit code is 7 if the point is absent and the session may "
+               "still be open, or if the cancellation of a tool call was only requested.",
+    .flags = reason_flags,
+    .examples = sessions_end_examples,
+    .run = cmd_sessions_end,
+    .remote = true,
+};

@@ -152,23 +152,54 @@ static int cmd_show(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag list_flags[] = {
     {.name = "all", .kind = CLI_SWITCH, .help = "also list tasks that ended recently"},
-    {.name = "mine", .kind = CLI_SWITCH, .help = "only tasks in which you are the AI agent, a helper, the requester or the responsible person"},
-    END};
+    {
+        .name = "mine",
+        .kind = CLI_SWITCH,
+        .help = "only tasks in which you are the AI agent, a helper, the requester or the responsible person",
+    },
+    END,
+};
 EXAMPLES(list_examples) = {
-    {"list the active tasks of AI agents", "lapse task list", OPERATOR, NULL, 0},
-    {"list your own tasks, including those that have ended", "lapse task list --mine --all", DEV, NULL, 0}, NO_EXAMPLES};
+    {.what = "list the active tasks of AI agents", .text = "lapse task list", .as = OPERATOR},
+    {.what = "list your own tasks, including those that have ended", .text = "lapse task list --mine --all", .as = DEV},
+    NO_EXAMPLES,
+};
 const struct cli_command command_task_list = {
-    "task list", "", 0, 0, "list the tasks of AI agents, with their budget usage",
-    "A task is a group of grants that belong to an AI agent and its helpers. The grants share one budget, which a policy rule defines. `lapse revoke` with the task's id revokes all of them. Operators, auditors and approvers see all tasks. Other users see their own tasks.",
-    list_flags, list_examples, cmd_list, true, .reads = true};
+    .name = "task list",
+    .operands = "",
+    .summary = "list the tasks of AI agents, with their budget usage",
+    .details = "A task is a group of grants that belong to an AI agent and its helpers. The grants share one budget, "
+               "which a policy rule defines. `lapse revoke` with the task's id revokes all of them. Operators, "
+               "auditors and approvers see all tasks. Other users see their own tasks.",
+    .flags = list_flags,
+    .examples = list_examples,
+    .run = cmd_list,
+    .remote = true,
+    .reads = true,
+};
 
 EXAMPLES(show_examples) = {
-    {"show one task (exit code 3 if the grant did not start a task)", "lapse task show $GRANT", OPERATOR, "ACTIVE", CLI_NOT_FOUND}, NO_EXAMPLES};
+    {
+        .what = "show one task (exit code 3 if the grant did not start a task)",
+        .text = "lapse task show $GRANT",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+        .exit = CLI_NOT_FOUND,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_task_show = {
-    "task show", "TASK-ID", 1, 1, "show a task's budget, rejected requests, grants and pending approvals",
-    "A task has the id of its first grant. With --output json, the command prints only the task; use `lapse list --task-id` to list its grants.",
-    NULL, show_examples, cmd_show, true, .reads = true};
-/* clang-format on */
+    .name = "task show",
+    .operands = "TASK-ID",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "show a task's budget, rejected requests, grants and pending approvals",
+    .details = "A task has the id of its first grant. With --output json, the command prints only the task; use "
+               "`lapse list --task-id` to list its grants.",
+    .examples = show_examples,
+    .run = cmd_show,
+    .remote = true,
+    .reads = true,
+};

@@ -81,15 +81,38 @@ static int cmd_token(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag token_flags[] = {
-    {.name = "out", .value = "FILE", .kind = CLI_FILE, .help = "write the token to this new file, which only you can read, instead of printing it"},
-    END};
+    {
+        .name = "out",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "write the token to this new file, which only you can read, instead of printing it",
+    },
+    END,
+};
 EXAMPLES(token_examples) = {
-    {"write a token to a file, for a program that cannot use a certificate", "lapse token $GRANT --out grant.token", DEV, "ACTIVE", 0},
-    {"store a token in a shell variable", "TOKEN=$(lapse token $GRANT)", DEV, "ACTIVE", 0}, NO_EXAMPLES};
+    {
+        .what = "write a token to a file, for a program that cannot use a certificate",
+        .text = "lapse token $GRANT --out grant.token",
+        .as = DEV,
+        .grant = "ACTIVE",
+    },
+    {.what = "store a token in a shell variable", .text = "TOKEN=$(lapse token $GRANT)", .as = DEV, .grant = "ACTIVE"},
+    NO_EXAMPLES,
+};
 const struct cli_command command_token = {
-    "token", GRANT_ID, 1, 1, "create the bearer token of your active grant",
-    "Anyone who presents the token acts as the grant's subject, within the grant's binding, use limit and deadline. The token is generated on this machine and printed once. The cluster stores only its SHA-256 hash. A grant has at most one token, which becomes invalid when the grant ends. If you use a login, the token also becomes invalid when you log out or the login expires, and you can then create another one.",
-    token_flags, token_examples, cmd_token, true};
-/* clang-format on */
+    .name = "token",
+    .operands = GRANT_ID,
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "create the bearer token of your active grant",
+    .details = "Anyone who presents the token acts as the grant's subject, within the grant's binding, use limit and "
+               "deadline. The token is generated on this machine and printed once. The cluster stores only its "
+               "SHA-256 hash. A grant has at most one token, which becomes invalid when the grant ends. If you use a "
+               "login, the token also becomes invalid when you log out or the login expires, and you can then create "
+               "another one.",
+    .flags = token_flags,
+    .examples = token_examples,
+    .run = cmd_token,
+    .remote = true,
+};

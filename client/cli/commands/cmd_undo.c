@@ -138,15 +138,39 @@ static int cmd_audit_undo(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag audit_undo_flags[] = {
-    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only changes made since this time, for example -2d (default: all changes)"},
+    {
+        .name = "from",
+        .value = "TIME",
+        .kind = CLI_TIME_PAST,
+        .help = "only changes made since this time, for example -2d (default: all changes)",
+    },
     {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only changes made before this time"},
-    END};
+    END,
+};
 EXAMPLES(audit_undo_examples) = {
-    {"write a script that undoes the changes made with a stolen certificate; review it before you run it", "lapse audit undo user:oncall --from -2d >undo.sh", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
+    {
+        .what = "write a script that undoes the changes made with a stolen certificate; review it before you run it",
+        .text = "lapse audit undo user:oncall --from -2d >undo.sh",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_audit_undo = {
-    "audit undo", "PRINCIPAL...", 1, CLI_OPERANDS_MAX, "print the commands that undo a principal's changes",
-    "Use this command after an account was compromised. It finds the roles, locks, policies, eligibility, issuers, released names, local domains and active grants that are still as the principal left them. It then prints the commands that restore the earlier state, but changes nothing itself.\n\nSpecify every principal that the intruder may have used, and every principal that received roles from them. Revoked grants cannot be restored; `lapse audit query --actor PRINCIPAL --type REVOKED` lists them. Requires the operator or auditor role. The exit code is 6 if there is nothing to undo.",
-    audit_undo_flags, audit_undo_examples, cmd_audit_undo, true};
-/* clang-format on */
+    .name = "audit undo",
+    .operands = "PRINCIPAL...",
+    .operands_min = 1,
+    .operands_max = CLI_OPERANDS_MAX,
+    .summary = "print the commands that undo a principal's changes",
+    .details = "Use this command after an account was compromised. It finds the roles, locks, policies, eligibility, "
+               "issuers, released names, local domains and active grants that are still as the principal left them. "
+               "It then prints the commands that restore the earlier state, but changes nothing itself.\n\n"
+               "Specify every principal that the intruder may have used, and every principal that received roles from "
+               "them. Revoked grants cannot be restored; `lapse audit query --actor PRINCIPAL --type REVOKED` lists "
+               "them. Requires the operator or auditor role. The exit code is 6 if there is nothing to undo.",
+    .flags = audit_undo_flags,
+    .examples = audit_undo_examples,
+    .run = cmd_audit_undo,
+    .remote = true,
+};

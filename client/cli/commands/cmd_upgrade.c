@@ -76,16 +76,46 @@ static int cmd_upgrade(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag upgrade_flags[] = {
-    {.name = "dry-run", .kind = CLI_SWITCH, .help = "only list the nodes and enforcement points that do not support the new level"},
-    {.name = "skip-point", .value = "POINT", .kind = CLI_LIST, .help = "continue although this enforcement point may be too old; it denies all access until it is upgraded; may be repeated"},
-    REQUEST_ID_FLAG, END};
+    {
+        .name = "dry-run",
+        .kind = CLI_SWITCH,
+        .help = "only list the nodes and enforcement points that do not support the new level",
+    },
+    {
+        .name = "skip-point",
+        .value = "POINT",
+        .kind = CLI_LIST,
+        .help = "continue although this enforcement point may be too old; it denies all access until it is upgraded; "
+                "may be repeated",
+    },
+    REQUEST_ID_FLAG,
+    END,
+};
 EXAMPLES(upgrade_examples) = {
-    {"check whether all nodes and enforcement points support the new level", "lapse cluster upgrade --dry-run", OPERATOR, NULL, 0},
-    {"upgrade without a proxy that has been decommissioned", "lapse cluster upgrade --skip-point edge-1", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {
+        .what = "check whether all nodes and enforcement points support the new level",
+        .text = "lapse cluster upgrade --dry-run",
+        .as = OPERATOR,
+    },
+    {
+        .what = "upgrade without a proxy that has been decommissioned",
+        .text = "lapse cluster upgrade --skip-point edge-1",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_cluster_upgrade = {
-    "cluster upgrade", "", 0, 0, "enable a new release's features, after all nodes and enforcement points have been upgraded",
-    "Raises the cluster's feature level. Until then, the cluster behaves like the previous release, and any node can be downgraded. Afterwards, no node can be downgraded. If a node or enforcement point does not support the new level yet, the command lists it, leaves the level unchanged, and exits with code 5. Requires the operator role.",
-    upgrade_flags, upgrade_examples, cmd_upgrade, true};
-/* clang-format on */
+    .name = "cluster upgrade",
+    .operands = "",
+    .summary = "enable a new release's features, after all nodes and enforcement points have been upgraded",
+    .details = "Raises the cluster's feature level. Until then, the cluster behaves like the previous release, and "
+               "any node can be downgraded. Afterwards, no node can be downgraded. If a node or enforcement point "
+               "does not support the new level yet, the command lists it, leaves the level unchanged, and exits with "
+               "code 5. Requires the operator role.",
+    .flags = upgrade_flags,
+    .examples = upgrade_examples,
+    .run = cmd_upgrade,
+    .remote = true,
+};

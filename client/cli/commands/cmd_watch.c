@@ -361,20 +361,47 @@ static int cmd_watch(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag watch_flags[] = {
     FILTER_FLAGS,
     {.name = "snapshot", .kind = CLI_SWITCH, .help = "first print the current grants and locks that match the filter"},
-    {.name = "from", .value = "EPOCH/REVISION", .kind = CLI_TEXT, .help = "resume after this position, which is the last one that you received"},
+    {
+        .name = "from",
+        .value = "EPOCH/REVISION",
+        .kind = CLI_TEXT,
+        .help = "resume after this position, which is the last one that you received",
+    },
     {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "exit after this many events"},
     {.name = "until-ended", .value = GRANT_ID, .kind = CLI_TEXT, .help = "exit after the event that ends this grant"},
     {.name = "progress", .kind = CLI_SWITCH, .help = "also show heartbeats"},
-    END};
+    END,
+};
 EXAMPLES(watch_examples) = {
-    {"print only the current grants",
-     "lapse watch --snapshot --resource 'db/prod/*' --limit 0", PROXY, NULL, 0},
-    {"resume at the position where an earlier watch stopped, with JSON output", "lapse watch --from 1/1 --limit 1 --output json", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
+    {
+        .what = "print only the current grants",
+        .text = "lapse watch --snapshot --resource 'db/prod/*' --limit 0",
+        .as = PROXY,
+    },
+    {
+        .what = "resume at the position where an earlier watch stopped, with JSON output",
+        .text = "lapse watch --from 1/1 --limit 1 --output json",
+        .as = PROXY,
+        .grant = "ACTIVE",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_watch = {
-    "watch", "", 0, 0, "print events as they happen", "The command reconnects automatically and misses no event. If the cluster cannot resume where the watch stopped, the command prints \"resync\" and then all grants and locks in scope again.\n\nThe command switches to another node, and reports this on standard error, when its node has no quorum or lags by more than 2 s, does not respond to a ping within 4 s, or sends no message for 15 s.\n\n--resource selects every grant and lock that overlaps the resource. Locks on subjects and logins are in every scope. Only enforcers, approvers, operators and auditors receive locks.\n\nWith --snapshot, --limit 0 exits after the snapshot.",
-    watch_flags, watch_examples, cmd_watch, true};
-/* clang-format on */
+    .name = "watch",
+    .operands = "",
+    .summary = "print events as they happen",
+    .details = "The command reconnects automatically and misses no event. If the cluster cannot resume where the "
+               "watch stopped, the command prints \"resync\" and then all grants and locks in scope again.\n\n"
+               "The command switches to another node, and reports this on standard error, when its node has no quorum "
+               "or lags by more than 2 s, does not respond to a ping within 4 s, or sends no message for 15 s.\n\n"
+               "--resource selects every grant and lock that overlaps the resource. Locks on subjects and logins are "
+               "in every scope. Only enforcers, approvers, operators and auditors receive locks.\n\n"
+               "With --snapshot, --limit 0 exits after the snapshot.",
+    .flags = watch_flags,
+    .examples = watch_examples,
+    .run = cmd_watch,
+    .remote = true,
+};

@@ -274,16 +274,52 @@ static int cmd_audit_who(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag audit_who_flags[] = {
-    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the start of the period (default: the first record)"},
+    {
+        .name = "from",
+        .value = "TIME",
+        .kind = CLI_TIME_PAST,
+        .help = "the start of the period (default: the first record)",
+    },
     {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the end of the period (default: the last record)"},
-    DOCUMENT_FLAG, EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
+    DOCUMENT_FLAG,
+    EXPORT_FLAG,
+    ARCHIVE_FLAG,
+    KEYS_FLAG,
+    END,
+};
 EXAMPLES(audit_who_examples) = {
-    {"list the users who have had access to a database since the start of the year", "lapse audit who db/prod/orders --from 2026-01-01T00:00:00Z", OPERATOR, "ACTIVE", 0},
-    {"run the query on an export", "lapse audit who 'db/prod/*' --export audit.jsonl --keys keys.json", "", NULL, 0}, NO_EXAMPLES};
+    {
+        .what = "list the users who have had access to a database since the start of the year",
+        .text = "lapse audit who db/prod/orders --from 2026-01-01T00:00:00Z",
+        .as = OPERATOR,
+        .grant = "ACTIVE",
+    },
+    {
+        .what = "run the query on an export",
+        .text = "lapse audit who 'db/prod/*' --export audit.jsonl --keys keys.json",
+        .as = "",
+    },
+    NO_EXAMPLES,
+};
 const struct cli_command command_audit_who = {
-    "audit who", "RESOURCE", 1, 1, "list the principals that had access to a resource during a period",
-    "The result includes grants for a subtree that contains the resource, and grants that started before the period or ended after it. It shows the reason, the approvers, the sessions and their activity, and when each enforcement point stopped the access. RESOURCE may itself be a subtree, such as db/prod/*. The result then includes every principal with access to any resource in it.\n\nRequires the operator or auditor role, except with --export, which reads only the file. Without --keys, the result relies on one node's records. With --keys, all records are read and verified.\n\nThe exit code is 0 if any principal had access, and 6 if none had. It is 5 if records that could show more access are missing; the output identifies them.",
-    audit_who_flags, audit_who_examples, cmd_audit_who, true, "export", .reads = true};
-/* clang-format on */
+    .name = "audit who",
+    .operands = "RESOURCE",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "list the principals that had access to a resource during a period",
+    .details = "The result includes grants for a subtree that contains the resource, and grants that started before "
+               "the period or ended after it. It shows the reason, the approvers, the sessions and their activity, "
+               "and when each enforcement point stopped the access. RESOURCE may itself be a subtree, such as "
+               "db/prod/*. The result then includes every principal with access to any resource in it.\n\n"
+               "Requires the operator or auditor role, except with --export, which reads only the file. Without "
+               "--keys, the result relies on one node's records. With --keys, all records are read and verified.\n\n"
+               "The exit code is 0 if any principal had access, and 6 if none had. It is 5 if records that could show "
+               "more access are missing; the output identifies them.",
+    .flags = audit_who_flags,
+    .examples = audit_who_examples,
+    .run = cmd_audit_who,
+    .remote = true,
+    .offline = "export",
+    .reads = true,
+};

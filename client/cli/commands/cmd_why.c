@@ -340,17 +340,46 @@ static int cmd_why(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-/* clang-format off */
 static const struct cli_flag why_flags[] = {
-    {.name = "at", .value = "TIME", .kind = CLI_TIME_PAST, .help = "list the refusals closest to this time first (default: the newest first)"},
+    {
+        .name = "at",
+        .value = "TIME",
+        .kind = CLI_TIME_PAST,
+        .help = "list the refusals closest to this time first (default: the newest first)",
+    },
     {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "show this many refusals (default: 5)"},
-    END};
+    END,
+};
 EXAMPLES(why_examples) = {
-    {"explain why your access was denied", "lapse why db/prod/orders read", DEV, NULL, CLI_NO_MATCH},
-    {"explain why dev2 was denied access yesterday", "lapse why user:dev2 db/prod/orders read --at 1d", OPERATOR, NULL, -1},
-    {"list all refusals of dev2", "lapse why user:dev2", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {
+        .what = "explain why your access was denied",
+        .text = "lapse why db/prod/orders read",
+        .as = DEV,
+        .exit = CLI_NO_MATCH,
+    },
+    {
+        .what = "explain why dev2 was denied access yesterday",
+        .text = "lapse why user:dev2 db/prod/orders read --at 1d",
+        .as = OPERATOR,
+        .exit = -1,
+    },
+    {.what = "list all refusals of dev2", .text = "lapse why user:dev2", .as = OPERATOR, .exit = -1},
+    NO_EXAMPLES,
+};
 const struct cli_command command_why = {
-    "why", "[SUBJECT] [RESOURCE ACTION]", 0, 3, "explain why access was denied, and what to do about it",
-    "Lists the refusals that the nodes and enforcement points have recorded, with their time, count, source and reason. The command also shows any grant that had ended before, and the result of a current access check. Without SUBJECT, it reports on you; operators and auditors may query other subjects. Without RESOURCE and ACTION, it shows all refusals of the subject.\n\nEach node stores its own refusals, by default for 30 days, so --endpoints should list all nodes. A message on standard error names the nodes that were not queried. The exit code is 6 if no refusal is recorded.",
-    why_flags, why_examples, cmd_why, true};
-/* clang-format on */
+    .name = "why",
+    .operands = "[SUBJECT] [RESOURCE ACTION]",
+    .operands_max = 3,
+    .summary = "explain why access was denied, and what to do about it",
+    .details = "Lists the refusals that the nodes and enforcement points have recorded, with their time, count, "
+               "source and reason. The command also shows any grant that had ended before, and the result of a "
+               "current access check. Without SUBJECT, it reports on you; operators and auditors may query other "
+               "subjects. Without RESOURCE and ACTION, it shows all refusals of the subject.\n\n"
+               "Each node stores its own refusals, by default for 30 days, so --endpoints should list all nodes. A "
+               "message on standard error names the nodes that were not queried. The exit code is 6 if no refusal is "
+               "recorded.",
+    .flags = why_flags,
+    .examples = why_examples,
+    .run = cmd_why,
+    .remote = true,
+};

@@ -27,7 +27,6 @@ struct form {
     struct policy_patterns scope, resources, actions;
 };
 
-/* clang-format off */
 #define AT(member_) offsetof(struct form, member_)
 static const struct yaml_key roles_keys[] = {
     {"member", NULL, YAML_STRING, AT(member), .required = true},
@@ -35,7 +34,8 @@ static const struct yaml_key roles_keys[] = {
     {"scope", NULL, YAML_STRINGS, AT(scope)},
     {"owner", NULL, YAML_STRING, AT(owner)},
     {"until", NULL, YAML_STRING, AT(until)},
-    {.name = NULL}};
+    {.name = NULL},
+};
 static const struct yaml_key eligibility_keys[] = {
     {"name", NULL, YAML_STRING, AT(name), .required = true},
     {"member", NULL, YAML_STRING, AT(member), .required = true},
@@ -43,14 +43,14 @@ static const struct yaml_key eligibility_keys[] = {
     {"actions", NULL, YAML_STRINGS, AT(actions)},
     {"reason", NULL, YAML_STRING, AT(reason), .required = true},
     {"until", NULL, YAML_STRING, AT(until), .required = true},
-    {.name = NULL}};
+    {.name = NULL},
+};
 /* Keys of a file that contains lists. The last two keys are never valid there; they are listed only as suggestions for
  * a mistyped key. */
 static const struct yaml_key file_keys[] = {
     {"domains", NULL, YAML_OWN}, {"eligibility", NULL, YAML_OWN}, {"roles", NULL, YAML_OWN},
-    {"policy", NULL, YAML_OWN}, {"issuer", NULL, YAML_OWN},
-    {.name = NULL}};
-/* clang-format on */
+    {"policy", NULL, YAML_OWN},  {"issuer", NULL, YAML_OWN},      {.name = NULL},
+};
 
 /* ---- Entries */
 

@@ -31,21 +31,28 @@ struct issuer_form {
 #define WORKLOAD(member_) offsetof(struct workload_form, member_)
 #define END {.name = NULL}
 
-/* clang-format off */
 static const struct yaml_key test_keys[] = {
     {"claim", NULL, YAML_STRING, offsetof(struct claim_test, claim), .required = true},
     {"pattern", NULL, YAML_STRING, offsetof(struct claim_test, pattern), .required = true},
-    END};
-#define WHEN(at) \
-    {"when", NULL, YAML_STEPS, (at) + offsetof(struct tests, items), .keys = test_keys, .size = sizeof(struct claim_test), \
-     .n_offset = (at) + offsetof(struct tests, n), .max = TESTS_MAX}
+    END,
+};
+#define WHEN(at)                                                                                                       \
+    {"when",                                                                                                           \
+     NULL,                                                                                                             \
+     YAML_STEPS,                                                                                                       \
+     (at) + offsetof(struct tests, items),                                                                             \
+     .keys = test_keys,                                                                                                \
+     .size = sizeof(struct claim_test),                                                                                \
+     .n_offset = (at) + offsetof(struct tests, n),                                                                     \
+     .max = TESTS_MAX}
 static const struct yaml_key person_keys[] = {
     {"name", NULL, YAML_STRING, ISSUER(person.name), .required = true},
     {"id", NULL, YAML_STRING, ISSUER(person.id)},
     {"groups", NULL, YAML_STRING, ISSUER(person.groups)},
     {"only_groups", NULL, YAML_STRINGS, ISSUER(person.only_groups)},
     WHEN(offsetof(struct issuer_form, when)),
-    END};
+    END,
+};
 static const struct yaml_key workload_keys[] = {
     {"name", NULL, YAML_STRING, WORKLOAD(name), .required = true},
     WHEN(WORKLOAD(when)),
@@ -54,22 +61,24 @@ static const struct yaml_key workload_keys[] = {
     {"outlives_token", NULL, YAML_FLAG, WORKLOAD(outlives_token)},
     {"keep", NULL, YAML_STRINGS, WORKLOAD(keep)},
     {"responsible", NULL, YAML_STRING, WORKLOAD(responsible)},
-    END};
+    END,
+};
 static const struct yaml_key issuer_keys[] = {
     {"issuer", "name", YAML_STRING, ISSUER(name), .required = true},
     {"description", NULL, YAML_STRING, ISSUER(description)},
     {"url", NULL, YAML_STRING, ISSUER(url), .required = true},
     {"client_id", NULL, YAML_STRING, ISSUER(client_id), .required = true},
     {"person", NULL, YAML_KEYS, .keys = person_keys},
-    {"workloads", NULL, YAML_STEPS, offsetof(struct issuer_form, workloads), .keys = workload_keys, .size = sizeof(struct workload_form),
-     .n_offset = offsetof(struct issuer_form, n_workloads), .max = LIMIT_STEPS * 4},
+    {"workloads", NULL, YAML_STEPS, offsetof(struct issuer_form, workloads), .keys = workload_keys,
+     .size = sizeof(struct workload_form), .n_offset = offsetof(struct issuer_form, n_workloads),
+     .max = LIMIT_STEPS * 4},
     {"login", "login_ms", YAML_DURATION, ISSUER(login_ms)},
     {"certificate", "certificate_ms", YAML_DURATION, ISSUER(certificate_ms)},
     {"scopes", NULL, YAML_STRING, ISSUER(scopes)},
     {"device", NULL, YAML_FLAG, ISSUER(device)},
     {"consent", NULL, YAML_FLAG, ISSUER(consent)},
-    END};
-/* clang-format on */
+    END,
+};
 
 /* ---- Patterns */
 

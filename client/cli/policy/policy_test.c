@@ -13,24 +13,26 @@
 #define TEST(member_) offsetof(struct policy_test, member_)
 #define END {.name = NULL}
 
-/* clang-format off */
 static const struct yaml_key binding_keys[] = {
     {"spiffe_id", NULL, YAML_STRING, CASE(spiffe_id)},
     {"certificate_sha256", NULL, YAML_STRING, CASE(certificate)},
     {"networks", NULL, YAML_STRINGS, CASE(networks)},
-    END};
+    END,
+};
 static const struct yaml_key history_keys[] = {
     {"concurrent", NULL, YAML_NUMBER, CASE(concurrent)},
     {"requests", NULL, YAML_NUMBER, CASE(requests)},
     {"resources", NULL, YAML_NUMBER, CASE(resources)},
     {"since_end", NULL, YAML_DURATION, CASE(since_end_ms)},
-    END};
+    END,
+};
 static const struct yaml_key login_keys[] = {
     {"age", NULL, YAML_DURATION, CASE(login_age_ms)},
     {"by", NULL, YAML_STRING, CASE(login_by)},
     {"claims", NULL, YAML_STRINGS, CASE(claims)},
     {"responsible", NULL, YAML_STRING, CASE(login_responsible)},
-    END};
+    END,
+};
 const struct yaml_key policy_case_keys[] = {
     {"requester", NULL, YAML_STRING, CASE(requester)},
     {"groups", NULL, YAML_STRINGS, CASE(groups)},
@@ -52,20 +54,22 @@ const struct yaml_key policy_case_keys[] = {
     {"extends", NULL, YAML_DURATION, CASE(extends_ms)},
     {"eligible", NULL, YAML_FLAG, CASE(eligible)},
     {"history", NULL, YAML_KEYS, .keys = history_keys},
-    END};
+    END,
+};
 const struct yaml_key policy_test_keys[] = {
     {"name", NULL, YAML_STRING, TEST(name), .required = true},
     {"request", NULL, YAML_OWN, 0},
     {"expect", NULL, YAML_CHOICE, TEST(expect), "deny allow automatic approval hold", .required = true},
     {"rule", NULL, YAML_STRING, TEST(rule)},
     {"because", NULL, YAML_STRING, TEST(because)},
-    END};
+    END,
+};
 static const struct yaml_key file_keys[] = {
     {"domains", NULL, YAML_STRINGS, offsetof(struct policy_tests, domains)},
     {"request", NULL, YAML_OWN, 0},
     {"tests", NULL, YAML_OWN, 0, .required = true},
-    END};
-/* clang-format on */
+    END,
+};
 
 /* ---- Reading */
 

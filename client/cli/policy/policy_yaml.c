@@ -17,23 +17,24 @@ _Static_assert(RULE(bind_certificate) == RULE(bind_spiffe_id) + sizeof(bool), "b
 _Static_assert(RULE(bind_network) == RULE(bind_spiffe_id) + 2 * sizeof(bool), "binding");
 _Static_assert(sizeof(enum token_rule) == sizeof(int), "token");
 
-/* clang-format off */
 static const struct yaml_key step_keys[] = {
     {"count", NULL, YAML_NUMBER, offsetof(struct policy_step, count)},
     {"approvers", NULL, YAML_STRINGS, offsetof(struct policy_step, approvers)},
-    END};
+    END,
+};
 static const struct yaml_key approval_keys[] = {
     {"automatic", NULL, YAML_FLAG, RULE(automatic)},
     {"self", "self_approval", YAML_FLAG, RULE(self_approval)},
     {"together", "approve_together", YAML_FLAG, RULE(approve_together)},
-    {"steps", NULL, YAML_STEPS, RULE(steps), .keys = step_keys, .size = sizeof(struct policy_step), .n_offset = RULE(n_steps), .max = LIMIT_STEPS},
-    END};
-#define TEXT_KEYS(name_) \
-    static const struct yaml_key name_##_keys[] = { \
-        {"required", NULL, YAML_FLAG, RULE(name_.required)}, \
-        {"min_length", NULL, YAML_NUMBER, RULE(name_.min_length)}, \
-        {"pattern", NULL, YAML_STRING, RULE(name_.pattern)}, \
-        END}
+    {"steps", NULL, YAML_STEPS, RULE(steps), .keys = step_keys, .size = sizeof(struct policy_step),
+     .n_offset = RULE(n_steps), .max = LIMIT_STEPS},
+    END,
+};
+#define TEXT_KEYS(name_)                                                                                               \
+    static const struct yaml_key name_##_keys[] = {{"required", NULL, YAML_FLAG, RULE(name_.required)},                \
+                                                   {"min_length", NULL, YAML_NUMBER, RULE(name_.min_length)},          \
+                                                   {"pattern", NULL, YAML_STRING, RULE(name_.pattern)},                \
+                                                   END}
 TEXT_KEYS(justification);
 TEXT_KEYS(ticket);
 static const struct yaml_key limit_keys[] = {
@@ -43,28 +44,33 @@ static const struct yaml_key limit_keys[] = {
     {"window", "window_ms", YAML_DURATION, RULE(limits.window_ms)},
     {"cool_down", "cool_down_ms", YAML_DURATION, RULE(limits.cool_down_ms)},
     {"excess", "hold", YAML_CHOICE_FLAG, RULE(limits.hold), "refuse hold"},
-    END};
+    END,
+};
 static const struct yaml_key budget_keys[] = {
     {"time", "budget_time", YAML_DURATION, RULE(budget.time_ms)},
     {"uses", "budget_uses", YAML_NUMBER, RULE(budget.uses)},
     {"helpers", "budget_helpers", YAML_NUMBER, RULE(budget.helpers)},
     {"requests", "budget_requests", YAML_NUMBER, RULE(budget.requests)},
     {"pause", "budget_pause", YAML_DURATION, RULE(budget.pause_ms)},
-    END};
+    END,
+};
 static const struct yaml_key delegation_keys[] = {
     {"depth", "delegation_depth", YAML_NUMBER, RULE(delegation_depth)},
     {"to", "delegates", YAML_STRINGS, RULE(delegates)},
-    END};
+    END,
+};
 static const struct yaml_key review_keys[] = {
     {"within", "review_within_ms", YAML_DURATION, RULE(review_within_ms)},
     {"reviewers", NULL, YAML_STRINGS, RULE(reviewers)},
-    END};
+    END,
+};
 
 static const struct yaml_key login_keys[] = {
     {"within", "login_within_ms", YAML_DURATION, RULE(login_within_ms)},
     {"by", "login_by", YAML_STRINGS, RULE(login_by)},
     {"claims", NULL, YAML_STRINGS, RULE(claims)},
-    END};
+    END,
+};
 
 const struct yaml_key policy_rule_keys[] = {
     {"name", NULL, YAML_STRING, RULE(name), .required = true},
@@ -95,7 +101,8 @@ const struct yaml_key policy_rule_keys[] = {
     {"budget", NULL, YAML_KEYS, .keys = budget_keys},
     {"in_task", NULL, YAML_FLAG, RULE(in_task)},
     {"purpose", NULL, YAML_STRING, RULE(purpose)},
-    END};
+    END,
+};
 
 const struct yaml_key policy_keys[] = {
     {"policy", "name", YAML_STRING, offsetof(struct policy, name), .required = true},
@@ -104,8 +111,8 @@ const struct yaml_key policy_keys[] = {
     {"on_change", "revoke_disallowed", YAML_CHOICE_FLAG, offsetof(struct policy, revoke_disallowed), "keep end"},
     {"source", NULL, YAML_STRING, offsetof(struct policy, source)},
     {"rules", NULL, YAML_OWN, 0, .required = true},
-    END};
-/* clang-format on */
+    END,
+};
 
 /* ---- Reading */
 

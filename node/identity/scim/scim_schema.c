@@ -11,34 +11,44 @@
 #define CORE "urn:ietf:params:scim:schemas:core:2.0:"
 #define MESSAGES "urn:ietf:params:scim:api:messages:2.0:"
 
-/* clang-format off */
 static const struct scim_attribute name_parts[] = {
-    {"formatted"}, {"familyName"}, {"givenName"}, {"middleName"}, {"honorificPrefix"}, {"honorificSuffix"}, {NULL}};
-static const struct scim_attribute email_parts[] = {{"value"}, {"display"}, {"type"}, {"primary", SCIM_BOOLEAN}, {NULL}};
+    {"formatted"}, {"familyName"}, {"givenName"}, {"middleName"}, {"honorificPrefix"}, {"honorificSuffix"}, {NULL},
+};
+static const struct scim_attribute email_parts[] = {
+    {"value"}, {"display"}, {"type"}, {"primary", SCIM_BOOLEAN}, {NULL},
+};
 static const struct scim_attribute member_parts[] = {{"value", .is_exact = true}, {NULL}};
-static const struct scim_attribute meta_parts[] = {{"resourceType"}, {"created"}, {"lastModified"}, {"location"}, {NULL}};
+static const struct scim_attribute meta_parts[] = {
+    {"resourceType"}, {"created"}, {"lastModified"}, {"location"}, {NULL},
+};
 
 /* Number of attributes that all resources have (id, meta and externalId). No schema lists them. */
 #define COMMON_ATTRIBUTES 3
+/* clang-format off */
 #define COMMON \
     {"id", .is_exact = true, .is_read_only = true}, \
     {"meta", SCIM_COMPLEX, meta_parts, .is_read_only = true}, \
     {"externalId", .is_exact = true, .is_strict = true}
+/* clang-format on */
 
 static const struct scim_attribute user_attributes[] = {
     COMMON,
     {"userName", .is_strict = true},
     {"active", SCIM_BOOLEAN, .is_strict = true},
     {"name", SCIM_COMPLEX, name_parts},
-    {"displayName"}, {"title"}, {"preferredLanguage"}, {"locale"},
+    {"displayName"},
+    {"title"},
+    {"preferredLanguage"},
+    {"locale"},
     {"emails", SCIM_COMPLEX, email_parts, .is_list = true},
-    {NULL}};
+    {NULL},
+};
 static const struct scim_attribute group_attributes[] = {
     COMMON,
     {"displayName", .is_strict = true},
     {"members", SCIM_COMPLEX, member_parts, .is_list = true, .is_strict = true},
-    {NULL}};
-/* clang-format on */
+    {NULL},
+};
 
 const struct scim_attribute *scim_attributes(enum scim_type type)
 {

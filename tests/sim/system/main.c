@@ -135,18 +135,40 @@ static void parse_options(int argc, char **argv)
                                             {NULL, 0, NULL, 0}};
     settings.program = argv[0];
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
-        switch (option) { /* clang-format off */
-        case 'n': settings.count = parse_number(optarg); break;
-        case 'f': settings.first = parse_number(optarg); break;
-        case 's': settings.first = parse_number(optarg); settings.count = 1; break;
-        case 'w': settings.with |= parse_features(optarg); break;
-        case 'o': settings.without |= parse_features(optarg); break;
-        case 'b': settings.planted = parse_break(optarg); break;
-        case 't': settings.traces = true; break;
-        case '2': settings.runs_twice = true; break;
-        case 'c': settings.expects_caught = true; break;
-        case 'h': print_usage(); exit(EXIT_SUCCESS);
-        default: exit(EXIT_USAGE); /* clang-format on */
+        switch (option) {
+        case 'n':
+            settings.count = parse_number(optarg);
+            break;
+        case 'f':
+            settings.first = parse_number(optarg);
+            break;
+        case 's':
+            settings.first = parse_number(optarg);
+            settings.count = 1;
+            break;
+        case 'w':
+            settings.with |= parse_features(optarg);
+            break;
+        case 'o':
+            settings.without |= parse_features(optarg);
+            break;
+        case 'b':
+            settings.planted = parse_break(optarg);
+            break;
+        case 't':
+            settings.traces = true;
+            break;
+        case '2':
+            settings.runs_twice = true;
+            break;
+        case 'c':
+            settings.expects_caught = true;
+            break;
+        case 'h':
+            print_usage();
+            exit(EXIT_SUCCESS);
+        default:
+            exit(EXIT_USAGE);
         }
     }
     if (optind < argc)

@@ -10,77 +10,115 @@
 
 #define STATEMENT_MAX (1024u * 1024)
 
-/* clang-format off */
 /* Masks of global privileges. NEEDED has those that the provisioner requires (PROCESS, SHOW VIEW, CONNECTION ADMIN).
  * ADMIN_PRIVILEGES has those with which an account can obtain any other privilege (FILE, GRANT OPTION, SUPER, CREATE
  * USER, SET USER). */
 #define NEEDED "(1 << 8 | 1 << 22 | 1 << 32)"
 #define ADMIN_PRIVILEGES "(1 << 9 | 1 << 10 | 1 << 15 | 1 << 25 | 1 << 30)"
 #define GLOBAL_RIGHTS                                                                                                  \
-    "'SELECT', 'INSERT', 'UPDATE', 'DELETE', 'CREATE', 'DROP', 'RELOAD', 'SHUTDOWN', 'PROCESS', 'FILE', 'GRANT OPTION', 'REFERENCES'," \
-    "'INDEX', 'ALTER', 'SHOW DATABASES', 'SUPER', 'CREATE TEMPORARY TABLES', 'LOCK TABLES', 'EXECUTE', 'REPLICATION SLAVE'," \
-    "'BINLOG MONITOR', 'CREATE VIEW', 'SHOW VIEW', 'CREATE ROUTINE', 'ALTER ROUTINE', 'CREATE USER', 'EVENT', 'TRIGGER'," \
-    "'CREATE TABLESPACE', 'DELETE HISTORY', 'SET USER', 'FEDERATED ADMIN', 'CONNECTION ADMIN', 'READ_ONLY ADMIN'," \
-    "'REPLICATION SLAVE ADMIN', 'REPLICATION MASTER ADMIN', 'BINLOG ADMIN', 'BINLOG REPLAY', 'SLAVE MONITOR', 'SHOW CREATE ROUTINE'"
+    "'SELECT', 'INSERT', 'UPDATE', 'DELETE', 'CREATE', 'DROP', 'RELOAD', 'SHUTDOWN', 'PROCESS', 'FILE', "              \
+    "'GRANT OPTION', 'REFERENCES','INDEX', 'ALTER', 'SHOW DATABASES', 'SUPER', 'CREATE TEMPORARY TABLES', "            \
+    "'LOCK TABLES', 'EXECUTE', 'REPLICATION SLAVE','BINLOG MONITOR', 'CREATE VIEW', 'SHOW VIEW', 'CREATE ROUTINE', "   \
+    "'ALTER ROUTINE', 'CREATE USER', 'EVENT', 'TRIGGER','CREATE TABLESPACE', 'DELETE HISTORY', 'SET USER', "           \
+    "'FEDERATED ADMIN', 'CONNECTION ADMIN', 'READ_ONLY ADMIN','REPLICATION SLAVE ADMIN', "                             \
+    "'REPLICATION MASTER ADMIN', 'BINLOG ADMIN', 'BINLOG REPLAY', 'SLAVE MONITOR', 'SHOW CREATE ROUTINE'"
 #define IF_HAS(column, name) "IF(" column "_priv = 'Y', '" name "', NULL)"
+/* clang-format off */
+#define DATABASE_RIGHTS \
+    IF_HAS("Select", "SELECT") "," \
+    IF_HAS("Insert", "INSERT") "," \
+    IF_HAS("Update", "UPDATE") "," \
+    IF_HAS("Delete", "DELETE") "," \
+    IF_HAS("Create", "CREATE") "," \
+    IF_HAS("Drop", "DROP") "," \
+    IF_HAS("Grant", "GRANT OPTION") "," \
+    IF_HAS("References", "REFERENCES") "," \
+    IF_HAS("Index", "INDEX") "," \
+    IF_HAS("Alter", "ALTER") "," \
+    IF_HAS("Create_tmp_table", "CREATE TEMPORARY TABLES") "," \
+    IF_HAS("Lock_tables", "LOCK TABLES") "," \
+    IF_HAS("Create_view", "CREATE VIEW") "," \
+    IF_HAS("Show_view", "SHOW VIEW") "," \
+    IF_HAS("Create_routine", "CREATE ROUTINE") "," \
+    IF_HAS("Alter_routine", "ALTER ROUTINE") "," \
+    IF_HAS("Execute", "EXECUTE") "," \
+    IF_HAS("Event", "EVENT") "," \
+    IF_HAS("Trigger", "TRIGGER") "," \
+    IF_HAS("Delete_history", "DELETE HISTORY")
+/* clang-format on */
 
 /* This follows the CTEs `given`, which lists Lapse's roles, and `by_hand`. Names are compared in hexadecimal to be
  * independent of their character set. A role has no host. */
 static const char *const statement[] = {
-    "accounts AS (SELECT User, Host, is_locked, access & ~IF(CONCAT(User, '@', Host) = CURRENT_USER(), " NEEDED " | @logins << 25, 0) AS access,"
+    "accounts AS (SELECT User, Host, is_locked,"
+    " access & ~IF(CONCAT(User, '@', Host) = CURRENT_USER(), " NEEDED " | @logins << 25, 0) AS access,"
     "  access & 0x3FFFFBFF = 0x3FFFFBFF AS has_all, CONCAT(User, '@', Host) = CURRENT_USER() AS is_me,"
     "  Host = '' AND HEX(User) IN (SELECT * FROM given) AS is_lapses FROM lapse.accounts),"
-    "has(User, Host, Role, via, admin) AS (SELECT m.User, m.Host, m.Role, m.Role, m.Admin_option = 'Y' FROM mysql.roles_mapping m"
-    "  WHERE NOT (HEX(m.Role) IN (SELECT * FROM given) AND m.Host <> '' AND (CONCAT(m.User, '@', m.Host) = CURRENT_USER()"
+    "has(User, Host, Role, via, admin) AS (SELECT m.User, m.Host, m.Role, m.Role, m.Admin_option = 'Y'"
+    " FROM mysql.roles_mapping m"
+    "  WHERE NOT (HEX(m.Role) IN (SELECT * FROM given) AND m.Host <> ''"
+    " AND (CONCAT(m.User, '@', m.Host) = CURRENT_USER()"
     "    OR m.Admin_option = 'N' AND CONCAT(HEX(m.User), '-', HEX(m.Role)) NOT IN (SELECT * FROM by_hand)))"
-    "  UNION SELECT h.User, h.Host, m.Role, h.via, 0 FROM has h JOIN mysql.roles_mapping m ON m.User = h.Role AND m.Host = ''),"
+    "  UNION SELECT h.User, h.Host, m.Role, h.via, 0 FROM has h JOIN mysql.roles_mapping m ON m.User = h.Role"
+    " AND m.Host = ''),"
     /* Exclude the provisioner's own read privileges, and the locked account mariadb.sys, which defines the view
      * mysql.user. */
-    "on_tables AS (SELECT t.* FROM (SELECT User, Host, Db, Table_name, 'table' AS what, CONCAT(Table_name) AS name, CONCAT(Table_priv) AS rights FROM mysql.tables_priv WHERE Table_priv <> ''"
-    "  UNION ALL SELECT User, Host, Db, Table_name, 'column', CONCAT(Table_name, '.', Column_name), CONCAT(Column_priv) FROM mysql.columns_priv"
-    "  UNION ALL SELECT User, Host, Db, '', 'routine', CONVERT(Routine_name USING utf8mb3) COLLATE utf8mb3_bin, CONCAT(Proc_priv) FROM mysql.procs_priv) t LEFT JOIN accounts a USING (User, Host)"
+    "on_tables AS (SELECT t.* FROM (SELECT User, Host, Db, Table_name, 'table' AS what, CONCAT(Table_name) AS name,"
+    " CONCAT(Table_priv) AS rights FROM mysql.tables_priv WHERE Table_priv <> ''"
+    "  UNION ALL SELECT User, Host, Db, Table_name, 'column', CONCAT(Table_name, '.', Column_name),"
+    " CONCAT(Column_priv) FROM mysql.columns_priv"
+    "  UNION ALL SELECT User, Host, Db, '', 'routine', CONVERT(Routine_name USING utf8mb3) COLLATE utf8mb3_bin,"
+    " CONCAT(Proc_priv) FROM mysql.procs_priv) t LEFT JOIN accounts a USING (User, Host)"
     "  WHERE NOT (a.is_locked IS TRUE AND t.User = 'mariadb.sys' AND t.Db = 'mysql' AND t.Table_name = 'global_priv')"
-    "  AND NOT (a.is_me IS TRUE AND t.rights = 'Select' AND (CONCAT(t.Db, '.', t.Table_name) IN ('mysql.roles_mapping', 'mysql.db', 'mysql.tables_priv',"
-    "    'mysql.columns_priv', 'mysql.procs_priv', 'mysql.proxies_priv', 'performance_schema.threads', 'lapse.accounts')"
-    "    OR t.what = 'column' AND t.Db = 'mysql' AND t.name NOT IN ('user.Password', 'user.authentication_string') AND t.Table_name IN ('user', 'event', 'proc')))),"
+    "  AND NOT (a.is_me IS TRUE AND t.rights = 'Select'"
+    " AND (CONCAT(t.Db, '.', t.Table_name) IN ('mysql.roles_mapping', 'mysql.db', 'mysql.tables_priv',"
+    "    'mysql.columns_priv', 'mysql.procs_priv', 'mysql.proxies_priv', 'performance_schema.threads',"
+    " 'lapse.accounts')"
+    "    OR t.what = 'column' AND t.Db = 'mysql' AND t.name NOT IN ('user.Password', 'user.authentication_string')"
+    " AND t.Table_name IN ('user', 'event', 'proc')))),"
     /* Merge many similar rows into one finding, so that one application does not fill the list. */
     "counted AS (SELECT *, COUNT(*) OVER (PARTITION BY User, Host, Db, what, rights) AS n FROM on_tables),"
     /* Rows written to the grant tables become privileges at the server's next start. */
     "writes_rights AS (SELECT User, Host FROM accounts WHERE access & (1 << 1 | 1 << 2)"
     "  UNION SELECT User, Host FROM mysql.db WHERE 'mysql' LIKE Db AND 'Y' IN (Insert_priv, Update_priv)"
     "  UNION SELECT User, Host FROM on_tables WHERE Db = 'mysql' AND rights RLIKE 'Insert|Update'"
-    "    AND Table_name IN ('global_priv', 'user', 'db', 'tables_priv', 'columns_priv', 'procs_priv', 'proxies_priv', 'roles_mapping', 'proc', 'event')),"
-    "mighty AS (SELECT User, Host FROM accounts WHERE access & " ADMIN_PRIVILEGES " UNION SELECT * FROM writes_rights),",
+    "    AND Table_name IN ('global_priv', 'user', 'db', 'tables_priv', 'columns_priv', 'procs_priv', 'proxies_priv',"
+    " 'roles_mapping', 'proc', 'event')),"
+    "mighty AS (SELECT User, Host FROM accounts WHERE access & " ADMIN_PRIVILEGES " UNION SELECT *"
+    " FROM writes_rights),",
 
     "held(kind, User, Host, detail) AS ("
-    "  SELECT 1, User, Host, CAST(CONCAT('has ', REPLACE(MAKE_SET(access & " ADMIN_PRIVILEGES ", " GLOBAL_RIGHTS "), ',', ', ')) AS BINARY) FROM accounts WHERE access & " ADMIN_PRIVILEGES
-    "  UNION SELECT 6, User, Host, CONCAT(REPLACE(MAKE_SET(access & ~" ADMIN_PRIVILEGES ", " GLOBAL_RIGHTS "), ',', ', '), ' on all databases') FROM accounts WHERE access & ~" ADMIN_PRIVILEGES
+    "  SELECT 1, User, Host, CAST(CONCAT('has ',"
+    " REPLACE(MAKE_SET(access & " ADMIN_PRIVILEGES ", " GLOBAL_RIGHTS "), ',', ', ')) AS BINARY) FROM accounts"
+    " WHERE access & " ADMIN_PRIVILEGES
+    "  UNION SELECT 6, User, Host, CONCAT(REPLACE(MAKE_SET(access & ~" ADMIN_PRIVILEGES ", " GLOBAL_RIGHTS "), ',', ',"
+    " '), ' on all databases') FROM accounts WHERE access & ~" ADMIN_PRIVILEGES
     "  UNION SELECT 1, User, Host, 'may change the privilege tables in the database mysql' FROM writes_rights"
-    "  UNION SELECT IF((Role, '') IN (SELECT * FROM mighty), 1, 3), User, Host, CONCAT('is a member of ', Role, IF(via <> Role, CONCAT(' through ', via), ''), IF(admin, ' WITH ADMIN OPTION', ''))"
+    "  UNION SELECT IF((Role, '') IN (SELECT * FROM mighty), 1, 3), User, Host, CONCAT('is a member of ', Role,"
+    " IF(via <> Role, CONCAT(' through ', via), ''), IF(admin, ' WITH ADMIN OPTION', ''))"
     "    FROM has WHERE HEX(Role) <> @people OR admin"
     "  UNION SELECT IF(Proxied_user = '' OR Proxied_user IN (SELECT User FROM mighty), 1, 3), User, Host,"
-    "    CONCAT('may log in as ', IF(Proxied_user = '', 'any user', CONCAT(Proxied_user, '@', Proxied_host)), ' by PROXY') FROM mysql.proxies_priv",
+    "    CONCAT('may log in as ', IF(Proxied_user = '', 'any user', CONCAT(Proxied_user, '@', Proxied_host)),"
+    " ' by PROXY') FROM mysql.proxies_priv",
 
-    "  UNION SELECT 6, User, Host, CONCAT(CONCAT_WS(', ', " IF_HAS("Select", "SELECT") "," IF_HAS("Insert", "INSERT") "," IF_HAS("Update", "UPDATE") ","
-         IF_HAS("Delete", "DELETE") "," IF_HAS("Create", "CREATE") "," IF_HAS("Drop", "DROP") "," IF_HAS("Grant", "GRANT OPTION") ","
-         IF_HAS("References", "REFERENCES") "," IF_HAS("Index", "INDEX") "," IF_HAS("Alter", "ALTER") "," IF_HAS("Create_tmp_table", "CREATE TEMPORARY TABLES") ","
-         IF_HAS("Lock_tables", "LOCK TABLES") "," IF_HAS("Create_view", "CREATE VIEW") "," IF_HAS("Show_view", "SHOW VIEW") ","
-         IF_HAS("Create_routine", "CREATE ROUTINE") "," IF_HAS("Alter_routine", "ALTER ROUTINE") "," IF_HAS("Execute", "EXECUTE") ","
-         IF_HAS("Event", "EVENT") "," IF_HAS("Trigger", "TRIGGER") "," IF_HAS("Delete_history", "DELETE HISTORY") "), ' on database ', Db) FROM mysql.db"
-    "  UNION SELECT 6, User, Host, CONCAT(UPPER(REPLACE(rights, ',', ', ')), ' on ', IF(n > 20, CONCAT(n, ' ', what, 's in database ', Db), CONCAT(what, ' ', Db, '.', name))) FROM counted),"
+    "  UNION SELECT 6, User, Host, CONCAT(CONCAT_WS(', ', " DATABASE_RIGHTS "), ' on database ', Db) FROM mysql.db"
+    "  UNION SELECT 6, User, Host, CONCAT(UPPER(REPLACE(rights, ',', ', ')), ' on ',"
+    " IF(n > 20, CONCAT(n, ' ', what, 's in database ', Db), CONCAT(what, ' ', Db, '.', name))) FROM counted),"
     /* A superuser has every privilege, and gets a single finding. An account without privileges sees nothing when it
      * logs in. A privilege can apply even if no account has exactly its user and host. */
     "found(kind, User, Host, detail) AS ("
-    "  SELECT kind, User, Host, detail FROM held LEFT JOIN accounts USING (User, Host) WHERE (has_all OR is_lapses) IS NOT TRUE"
+    "  SELECT kind, User, Host, detail FROM held LEFT JOIN accounts USING (User, Host)"
+    " WHERE (has_all OR is_lapses) IS NOT TRUE"
     "  UNION SELECT 1, User, Host, 'is a superuser' FROM accounts WHERE has_all AND NOT is_lapses"
     "  UNION SELECT 2, User, Host, 'may log in' FROM accounts WHERE Host <> '' AND NOT (is_locked OR is_me OR has_all)"
     "    AND (User = '' OR (User, Host) IN (SELECT User, Host FROM held)) AND NOT (@logins AND (User, Host) IN"
     "      (SELECT User, Host FROM mysql.roles_mapping WHERE HEX(Role) IN (SELECT * FROM given) AND Admin_option = 'N'"
     "       AND CONCAT(HEX(User), '-', HEX(Role)) NOT IN (SELECT * FROM by_hand)))"
     "  UNION SELECT 7, User, Host, '' FROM accounts WHERE Host <> '' AND NOT (is_locked OR is_me))"
-    "SELECT kind, IF(User = 'PUBLIC' AND Host = '', NULL, User), CONCAT(detail, IF(Host = '', '', CONCAT(' (from host ', Host, ')')))"
-    "  FROM found ORDER BY kind % 7, User, Host, detail LIMIT "};
-/* clang-format on */
+    "SELECT kind, IF(User = 'PUBLIC' AND Host = '', NULL, User),"
+    " CONCAT(detail, IF(Host = '', '', CONCAT(' (from host ', Host, ')')))"
+    "  FROM found ORDER BY kind % 7, User, Host, detail LIMIT ",
+};
 _Static_assert(FINDING_RIGHT == 6 && FINDING_ACCOUNT == 7, "the SQL statement depends on these values");
 
 #define HEX_SIZE (2 * LIMIT_PROVISIONER_NAME + 1)

@@ -548,23 +548,61 @@ const char *tls_identity_principal(const struct tls_identity *identity)
     return identity->peer.principal;
 }
 
-/* clang-format off */
-struct tls_identity *tls_identity_ref(struct tls_identity *identity) { return identity; }
-void tls_identity_unref(struct tls_identity *identity) {}
-const char *tls_identity_domain(const struct tls_identity *identity) { return TRUST_DOMAIN; }
-struct validity tls_identity_validity(const struct tls_identity *identity) { return (struct validity){0, UINT32_MAX}; }
-struct validity tls_identity_authority_validity(const struct tls_identity *identity) { return tls_identity_validity(identity); }
-bool tls_identity_same_certificate(const struct tls_identity *a, const struct tls_identity *b) { return true; }
-bool tls_stream_still_valid(const struct stream *stream, const struct tls_identity *identity) { return true; }
-void tls_listener_set_identity(struct tls_listener *listener, struct tls_identity *identity) {}
-int64_t tls_time_ms(void) { return clock_wall_ms(); }
-void tls_set_time(int64_t now_ms) {}
-void tls_set_latest(int64_t latest_ms) {}
-void tls_watch_start(struct tls_watch *watch, uv_loop_t *loop, const struct tls_files *files, tls_watch_cb read, void *arg) {}
-void tls_watch_set_files(struct tls_watch *watch, const struct tls_files *files) {}
-void tls_watch_stop(struct tls_watch *watch) {}
+struct tls_identity *tls_identity_ref(struct tls_identity *identity)
+{
+    return identity;
+}
+void tls_identity_unref(struct tls_identity *identity)
+{
+}
+const char *tls_identity_domain(const struct tls_identity *identity)
+{
+    return TRUST_DOMAIN;
+}
+struct validity tls_identity_validity(const struct tls_identity *identity)
+{
+    return (struct validity){0, UINT32_MAX};
+}
+struct validity tls_identity_authority_validity(const struct tls_identity *identity)
+{
+    return tls_identity_validity(identity);
+}
+bool tls_identity_same_certificate(const struct tls_identity *a, const struct tls_identity *b)
+{
+    return true;
+}
+bool tls_stream_still_valid(const struct stream *stream, const struct tls_identity *identity)
+{
+    return true;
+}
+void tls_listener_set_identity(struct tls_listener *listener, struct tls_identity *identity)
+{
+}
+int64_t tls_time_ms(void)
+{
+    return clock_wall_ms();
+}
+void tls_set_time(int64_t now_ms)
+{
+}
+void tls_set_latest(int64_t latest_ms)
+{
+}
+void tls_watch_start(struct tls_watch *watch, uv_loop_t *loop, const struct tls_files *files, tls_watch_cb read,
+                     void *arg)
+{
+}
+void tls_watch_set_files(struct tls_watch *watch, const struct tls_files *files)
+{
+}
+void tls_watch_stop(struct tls_watch *watch)
+{
+}
 
 /* The limit on unauthenticated connections belongs to the TLS listener, which is not simulated. */
-void tls_stream_welcome(struct stream *stream) {}
-void tls_listener_extend_burst(struct tls_listener *listener) {}
-/* clang-format on */
+void tls_stream_welcome(struct stream *stream)
+{
+}
+void tls_listener_extend_burst(struct tls_listener *listener)
+{
+}

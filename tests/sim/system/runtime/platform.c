@@ -176,16 +176,32 @@ WRAP(void, memory_measure, (const struct memory *memory, struct memory_use *use)
     *use = (struct memory_use){.max = UINT64_C(16) << 30, .bound = "simulation"};
 }
 
-/* clang-format off */
-WRAP(uint64_t, memory_of_process, (const struct memory *memory)) { return 0; }
-WRAP(uint64_t, heap_used, (void)) { return 0; }
-WRAP(void, forced_exit_after, (uint32_t ms)) {}
-WRAP(void, resolver_prefetch, (const char *host, enum resolver_use use)) {}
-WRAP(void, thread_set_name, (const char *name)) {}
-WRAP(void, thread_take_short_turns, (void)) {}
-WRAP(void, thread_give_way, (void)) {}
-WRAP(void, thread_let_others, (void)) {}
-/* clang-format on */
+WRAP(uint64_t, memory_of_process, (const struct memory *memory))
+{
+    return 0;
+}
+WRAP(uint64_t, heap_used, (void))
+{
+    return 0;
+}
+WRAP(void, forced_exit_after, (uint32_t ms))
+{
+}
+WRAP(void, resolver_prefetch, (const char *host, enum resolver_use use))
+{
+}
+WRAP(void, thread_set_name, (const char *name))
+{
+}
+WRAP(void, thread_take_short_turns, (void))
+{
+}
+WRAP(void, thread_give_way, (void))
+{
+}
+WRAP(void, thread_let_others, (void))
+{
+}
 
 WRAP(void, log_write, (enum log_level level, const char *message, const struct log_field *fields))
 {
