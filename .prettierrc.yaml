@@ -1,0 +1,10 @@
+# Settings for scripts/lint.
+printWidth: 120
+tabWidth: 2
+# The console's templates must not be wrapped: htm removes white space that contains a line break, unlike HTML.
+embeddedLanguageFormatting: "off"
+overrides:
+  - files: client/console/pages/*.js
+    options:
+      singleQuote: true
+      arrowParens: avoid
