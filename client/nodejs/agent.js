@@ -17,7 +17,12 @@ const LOCK_PORT = 7480; // A UDP port, on which no data is exchanged.
 
 export const reportError = Symbol("reportError");
 
-export async function connect({ program, address = process.env.LAPSE_AGENT || DEFAULT_ADDRESS, signal, onError = console.error }) {
+export async function connect({
+  program,
+  address = process.env.LAPSE_AGENT || DEFAULT_ADDRESS,
+  signal,
+  onError = console.error,
+}) {
   if (!program) throw new TypeError("the option program is required");
   const target = parseAddress(address);
   const lock = await reserveName(program, address);
@@ -46,7 +51,9 @@ function parseAddress(address) {
 // from the program's name. The kernel releases it only when its process exits.
 async function reserveName(program, agentAddress) {
   const hash = createHash("sha256").update(`${agentAddress} ${program}`).digest();
-  const lock = dgram.createSocket("udp4").bind({ address: `127.${hash[0] & 0x7f}.${hash[1]}.${hash[2] | 1}`, port: LOCK_PORT, exclusive: true });
+  const lock = dgram
+    .createSocket("udp4")
+    .bind({ address: `127.${hash[0] & 0x7f}.${hash[1]}.${hash[2] | 1}`, port: LOCK_PORT, exclusive: true });
   await once(lock, "listening").catch((cause) => {
     lock.close();
     throw new Error(`cannot reserve the program name "${program}"; stop the process that uses it`, { cause });
@@ -110,7 +117,10 @@ class Run {
   // Reports that a session is closed. Retries until the agent has accepted the report or the run is over.
   async confirm(name) {
     while (!this.isLost) {
-      const response = await this.#post(this.#confirmations, "/v1/connections", { program: this.id, ended: name }).catch(() => {});
+      const response = await this.#post(this.#confirmations, "/v1/connections", {
+        program: this.id,
+        ended: name,
+      }).catch(() => {});
       if (response?.status === 200) break;
       await sleep(RETRY_INTERVAL_MS);
     }
@@ -145,8 +155,16 @@ class Run {
     let timer;
     return new Promise((resolve, reject) => {
       const body = JSON.stringify(message);
-      const request = http.request({ ...this.#target, agent, path, method: "POST", headers: { "Content-Type": "application/json" } });
-      request.on("response", (response) => readBody(response).then((body) => resolve({ status: response.statusCode, body }), reject));
+      const request = http.request({
+        ...this.#target,
+        agent,
+        path,
+        method: "POST",
+        headers: { "Content-Type": "application/json" },
+      });
+      request.on("response", (response) =>
+        readBody(response).then((body) => resolve({ status: response.statusCode, body }), reject),
+      );
       request.on("error", reject).end(body);
       timer = setTimeout(() => {
         reject(new Error(`no response within ${REQUEST_TIMEOUT_MS} ms`));
@@ -186,7 +204,8 @@ class Agent {
   async #maintainRegistration() {
     for (let reported; !this.#isClosing; ) {
       const error = await this.#serveRun().catch((error) => error);
-      if (error && error.message !== reported) this[reportError](new UnavailableError(`cannot register at the agent; retrying: ${error.message}`));
+      if (error && error.message !== reported)
+        this[reportError](new UnavailableError(`cannot register at the agent; retrying: ${error.message}`));
       reported = error?.message;
       if (!this.#isClosing) await sleep(RETRY_INTERVAL_MS);
     }
@@ -198,20 +217,31 @@ class Agent {
   async #serveRun() {
     const { program, target } = this.#options;
     const run = new Run(target);
-    const request = http.get({ ...target, agent: false, timeout: SILENCE_TIMEOUT_MS, path: `/v1/connections?program=${encodeURIComponent(program)}` });
+    const request = http.get({
+      ...target,
+      agent: false,
+      timeout: SILENCE_TIMEOUT_MS,
+      path: `/v1/connections?program=${encodeURIComponent(program)}`,
+    });
     const error = await new Promise((resolve) => {
       const fail = (error) => {
         run.disconnect();
         resolve(error);
       };
       this.#onClosing = resolve;
-      request.on("error", fail).on("timeout", () => fail(new Error(`the agent was silent for ${SILENCE_TIMEOUT_MS} ms`)));
+      request
+        .on("error", fail)
+        .on("timeout", () => fail(new Error(`the agent was silent for ${SILENCE_TIMEOUT_MS} ms`)));
       request.on("response", (response) => this.#dispatchEvents(run, response).catch(fail));
     });
     this.#run = undefined;
     const drained = run.drain(error ? "AGENT_LOST" : "SHUTDOWN");
     if (error && run.id) {
-      this[reportError](new UnavailableError(`lost the agent; denying access until all sessions are closed and the agent is back: ${error.message}`));
+      this[reportError](
+        new UnavailableError(
+          `lost the agent; denying access until all sessions are closed and the agent is back: ${error.message}`,
+        ),
+      );
     }
     await drained;
     request.destroy();

@@ -20,8 +20,12 @@ export function protectUpgrades(agent, access, handler) {
       describe: () => describeUpgrade(access, request),
       handle: (session) => handler(request, socket, head, session),
       deny: ({ status, headers, body }) => {
-        const lines = Object.entries({ ...headers, Connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
-        socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join("")}\r\n${body}`, () => socket.destroy());
+        const lines = Object.entries({ ...headers, Connection: "close" }).map(
+          ([name, value]) => `${name}: ${value}\r\n`,
+        );
+        socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join("")}\r\n${body}`, () =>
+          socket.destroy(),
+        );
       },
     });
 }
@@ -48,7 +52,8 @@ async function describeClient(access, client, socket) {
 }
 
 async function describeRequest(access, request) {
-  if (request.httpVersionMajor !== 1) throw new Error("node:http2 is not supported, because its sockets cannot be reset");
+  if (request.httpVersionMajor !== 1)
+    throw new Error("node:http2 is not supported, because its sockets cannot be reset");
   const described = await describeClient(access, request, request.socket);
   const [, token] = /^Bearer +(lps_\S*)$/i.exec(request.headers.authorization ?? "") ?? [];
   if (token) delete request.headers.authorization;
@@ -57,13 +62,15 @@ async function describeRequest(access, request) {
 
 // Denies tunnels such as h2c, because the requests inside them would not be checked.
 function describeUpgrade(access, request) {
-  if (!/^websocket$/i.test(request.headers.upgrade ?? "websocket")) throw new DeniedError("BAD_REQUEST", "only WebSocket upgrades are supported");
+  if (!/^websocket$/i.test(request.headers.upgrade ?? "websocket"))
+    throw new DeniedError("BAD_REQUEST", "only WebSocket upgrades are supported");
   return describeRequest(access, request);
 }
 
 function denialOf(error) {
   const headers = { "Content-Type": "text/plain; charset=utf-8" };
-  if (error instanceof UnavailableError) return { status: 503, headers, body: "access cannot be checked; retry later\n" };
+  if (error instanceof UnavailableError)
+    return { status: 503, headers, body: "access cannot be checked; retry later\n" };
   if (!(error instanceof DeniedError)) return { status: 500, headers, body: "internal error\n" };
   const body = `access denied: ${error.reason}\n`;
   if (error.reason !== "NO_SUBJECT" && error.reason !== "UNKNOWN_TOKEN") return { status: 403, headers, body };

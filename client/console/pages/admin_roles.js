@@ -7,7 +7,8 @@ import { date, moment, now } from './time.js';
 import { Badge, useFirst } from './ui.js';
 import { ROLES } from './policy.js';
 
-const WARN_MS = 21 * 24 * 3600_000, EACH_MS = 30_000;
+const WARN_MS = 21 * 24 * 3600_000,
+  EACH_MS = 30_000;
 const ACTIVE = { filter: { resource: `${ROLES}*`, states: ['ACTIVE'] } };
 
 export function useRoleExpiries() {
@@ -15,13 +16,23 @@ export function useRoleExpiries() {
   return response?.role_expiries ?? [];
 }
 
-export const roleExpiryAlarms = expiries => expiries.filter(expiry => expiry.kept_until_ms).map(expiry => (
-  `The operator role of ${plain(expiry.member)} has expired, and is retained only to prevent a lockout. Another operator must run \`lapse cluster roles certify\`.`));
+export const roleExpiryAlarms = expiries =>
+  expiries
+    .filter(expiry => expiry.kept_until_ms)
+    .map(
+      expiry =>
+        `The operator role of ${plain(expiry.member)} has expired, and is retained only to prevent a lockout. Another operator must run \`lapse cluster roles certify\`.`,
+    );
 
 export function AdminRoles({ expiries }) {
   const { response } = useQuery('Grants/List', ACTIVE, { list: 'grants', eachMs: EACH_MS });
-  const [first, more] = useFirst([...expiries].sort((a, b) => a.expires_ms - b.expires_ms), 'binding');
-  return expiries.length > 0 && html`
+  const [first, more] = useFirst(
+    [...expiries].sort((a, b) => a.expires_ms - b.expires_ms),
+    'binding',
+  );
+  return (
+    expiries.length > 0 &&
+    html`
     <section>
       <h2>Admin roles</h2>
       <div class="table-frame" tabindex="0" role="region" aria-label="Approvers, operators and auditors">
@@ -34,7 +45,8 @@ export function AdminRoles({ expiries }) {
         </table>
       </div>
       ${more}
-    </section>`;
+    </section>`
+  );
 }
 
 const Temporary = ({ grant }) => html`

@@ -9,7 +9,21 @@ import { go, link } from './route.js';
 import { hasRole, info } from './session.js';
 import { count, person, plain, shown } from './text.js';
 import { ago, moment } from './time.js';
-import { Badge, Button, Countdown, Empty, Facts, Failure, Loading, PageHead, Reason, Resource, STATES, useAction, useFirst } from './ui.js';
+import {
+  Badge,
+  Button,
+  Countdown,
+  Empty,
+  Facts,
+  Failure,
+  Loading,
+  PageHead,
+  Reason,
+  Resource,
+  STATES,
+  useAction,
+  useFirst,
+} from './ui.js';
 
 const CHANGES = ['EVENT_TASK_STARTED', 'EVENT_TASK_REFUSED', 'EVENT_TASK_ENDED'];
 const LIVE = ['PENDING', 'APPROVED', 'ACTIVE'];
@@ -18,7 +32,11 @@ const REASON = 'stopped in the console';
 const isActive = task => task.state === 'TASK_ACTIVE';
 
 /** Returns the live grants that the user is responsible for. `grants` is null while they are loading. */
-const useResponsibleGrants = me => useGrants({ responsible: me.name, states: LIVE }, grant => grant.responsible === me.name && LIVE.includes(grant.state));
+const useResponsibleGrants = me =>
+  useGrants(
+    { responsible: me.name, states: LIVE },
+    grant => grant.responsible === me.name && LIVE.includes(grant.state),
+  );
 
 /** Returns the number of tasks and other grants that the user is currently responsible for. */
 export function useAgentCount(me) {
@@ -26,32 +44,52 @@ export function useAgentCount(me) {
 }
 
 export function Agents({ path }) {
-  const me = useValue(info), [, id] = path;
+  const me = useValue(info),
+    [, id] = path;
   // Only operators and auditors receive task events, and not every use has an event, so the list is also polled.
-  const { response, error } = useQuery('Tasks/List', id ? { prefix: id } : {}, { list: 'tasks', eachMs: 3000, after: CHANGES });
+  const { response, error } = useQuery('Tasks/List', id ? { prefix: id } : {}, {
+    list: 'tasks',
+    eachMs: 3000,
+    after: CHANGES,
+  });
   const others = (useResponsibleGrants(me).grants ?? []).filter(grant => !id && !grant.task_id);
   const seesAll = id || hasRole(me, 'operator', 'auditor');
-  const tasks = (response?.tasks ?? []).filter(task => seesAll || [task.responsible, task.requester].includes(me.name)).reverse();
-  const [firstTasks, moreTasks] = useFirst(tasks, 'task'), [firstOthers, moreOthers] = useFirst(others, 'grant');
+  const tasks = (response?.tasks ?? [])
+    .filter(task => seesAll || [task.responsible, task.requester].includes(me.name))
+    .reverse();
+  const [firstTasks, moreTasks] = useFirst(tasks, 'task'),
+    [firstOthers, moreOthers] = useFirst(others, 'grant');
   return html`
     <${PageHead} title="AI agents" lead="Tasks and workloads that you are responsible for. Stopping a task revokes all grants of its AI agent and helpers." />
     <${Failure} error=${error} />
     ${!response && !error && html`<${Loading} />`}
-    ${response && tasks.length + others.length === 0 && (id
-    ? html`<${Empty} icon="agents" title="Task not found">The task ended long ago, or you may not view it. Search for <a href=${link('evidence', id)}>its timeline</a> in the audit log.<//>`
-    : html`<${Empty} icon="agents" title="You have no AI agent tasks">A task appears here when an AI agent receives access on your behalf.<//>`)}
-    ${tasks.length > 0 && html`
+    ${
+      response &&
+      tasks.length + others.length === 0 &&
+      (id
+        ? html`<${Empty} icon="agents" title="Task not found">The task ended long ago, or you may not view it. Search for <a href=${link('evidence', id)}>its timeline</a> in the audit log.<//>`
+        : html`<${Empty} icon="agents" title="You have no AI agent tasks">A task appears here when an AI agent receives access on your behalf.<//>`)
+    }
+    ${
+      tasks.length > 0 &&
+      html`
       <section class="first"><h2 class="visually-hidden">Tasks</h2>
-        <ul class="cards">${firstTasks.map(task => html`<${Task} key=${task.id} task=${task} me=${me} isOpen=${Boolean(id)} />`)}</ul>${moreTasks}</section>`}
-    ${others.length > 0 && html`
+        <ul class="cards">${firstTasks.map(task => html`<${Task} key=${task.id} task=${task} me=${me} isOpen=${Boolean(id)} />`)}</ul>${moreTasks}</section>`
+    }
+    ${
+      others.length > 0 &&
+      html`
       <section><h2>Other workloads that you are responsible for</h2>
-        <ul class="cards">${firstOthers.map(grant => html`<${Workload} key=${grant.id} grant=${grant} />`)}</ul>${moreOthers}</section>`}`;
+        <ul class="cards">${firstOthers.map(grant => html`<${Workload} key=${grant.id} grant=${grant} />`)}</ul>${moreOthers}</section>`
+    }`;
 }
 
-const spent = (task, name) => task.budget[name] > 0 && `${(task[name] ?? 0).toLocaleString('en')} of ${task.budget[name].toLocaleString('en')}`;
+const spent = (task, name) =>
+  task.budget[name] > 0 && `${(task[name] ?? 0).toLocaleString('en')} of ${task.budget[name].toLocaleString('en')}`;
 
 function Task({ task, me, isOpen }) {
-  const [isStopped, setStopped] = useState(false), [shows, setShows] = useState(isOpen);
+  const [isStopped, setStopped] = useState(false),
+    [shows, setShows] = useState(isOpen);
   const { run, busy, error } = useAction(async () => {
     await change('Grants/Revoke', { grant_id: task.id, reason: REASON });
     setStopped(true);
@@ -62,9 +100,14 @@ function Task({ task, me, isOpen }) {
   const facts = [
     ['Responsible', task.responsible ? person(task.responsible) : 'none'],
     ['Started', ago(task.started_ms)],
-    ['Uses', spent(task, 'uses')], ['Helpers', spent(task, 'helpers')], ['Requests', spent(task, 'requests')],
+    ['Uses', spent(task, 'uses')],
+    ['Helpers', spent(task, 'helpers')],
+    ['Requests', spent(task, 'requests')],
     ['Refused', last && html`${count(task.refused, 'time')}, most recently for ${shown(last.resource)}`],
-    ['Ended', task.ended_ms > 0 && html`${moment(task.ended_ms)}${task.ended_by && html` by ${person(task.ended_by)}`}`],
+    [
+      'Ended',
+      task.ended_ms > 0 && html`${moment(task.ended_ms)}${task.ended_by && html` by ${person(task.ended_by)}`}`,
+    ],
   ];
   return html`
     <li class="card">
@@ -91,11 +134,13 @@ function TaskRequests({ id }) {
   const [first, more] = useFirst(grants ?? [], 'grant');
   if (!grants) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   return html`
-    <ul class="rows">${first.map(grant => html`
+    <ul class="rows">${first.map(
+      grant => html`
       <li key=${grant.id}>
         <span class="row-main"><${Resource} grant=${grant} /></span>
         <span class="soft">${person(grant.subject)}</span><${Badge}>${grant.needs_manual_approval && grant.state === 'PENDING' ? 'Needs manual approval' : STATES[grant.state]}<//>
-      </li>`)}</ul>${more}`;
+      </li>`,
+    )}</ul>${more}`;
 }
 
 function Workload({ grant }) {

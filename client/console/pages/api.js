@@ -7,13 +7,27 @@ import { observable } from './observable.js';
 import { CallError, authenticatedFetch, errorOf, waitForLogin } from './session.js';
 import { updateClusterTime, pause } from './time.js';
 
-const READ_MS = 60_000, CHANGE_MS = 15_000, PAUSE_MS = 250; // Timeouts of a read and of a write, and the pause between attempts.
-const ATTEMPT_MS = 2000, PULSE_MS = 3000, CONSOLE_MS = 500; // Timeouts of an attempt and of a quorum check, and the extra time for the console to report a failure.
+const READ_MS = 60_000,
+  CHANGE_MS = 15_000,
+  PAUSE_MS = 250; // Timeouts of a read and of a write, and the pause between attempts.
+const ATTEMPT_MS = 2000,
+  PULSE_MS = 3000,
+  CONSOLE_MS = 500; // Timeouts of an attempt and of a quorum check, and the extra time for the console to report a failure.
 // Maximum attempts of a read during an outage. The limit exists because some reads require a quorum.
 const OUTAGE_READS = 4;
 const RECOVERY_MS = 1000; // How long a write waits for an outage to end.
 const WITHOUT_OUTCOME = new Set(['unavailable', 'unknown', 'deadline_exceeded']);
-const COUNTS = new Set(['revision', 'epoch', 'version', 'policy_version', 'id', 'barrier', 'barrier_id', 'grants', 'uses']);
+const COUNTS = new Set([
+  'revision',
+  'epoch',
+  'version',
+  'policy_version',
+  'id',
+  'barrier',
+  'barrier_id',
+  'grants',
+  'uses',
+]);
 
 /** Converts 64-bit numbers, which arrive as strings, and are recognized by their field names. All of them fit into a double. */
 function withNumbers(name, value) {
@@ -26,28 +40,45 @@ export const outage = observable(null);
 
 let setStartPosition;
 /** The position of the first response, as a Last-Event-ID. A stream that starts there contains every later change. */
-export const startPosition = new Promise(resolve => { setStartPosition = resolve; });
+export const startPosition = new Promise(resolve => {
+  setStartPosition = resolve;
+});
 
 const parse = text => JSON.parse(text, withNumbers);
 
 async function post(path, message, headers, signal) {
-  const options = { method: 'POST', headers: { 'Content-Type': 'application/json', ...headers }, body: JSON.stringify(message), signal };
+  const options = {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json', ...headers },
+    body: JSON.stringify(message),
+    signal,
+  };
   try {
     return await authenticatedFetch(path, options);
   } catch (error) {
     if (error instanceof CallError || error.name === 'AbortError') throw error;
-    const failure = new CallError('unavailable', 'the console is not responding; check that `lapse console` is still running');
+    const failure = new CallError(
+      'unavailable',
+      'the console is not responding; check that `lapse console` is still running',
+    );
     throw Object.assign(failure, { isOfConsole: true });
   }
 }
 
 /** Makes one attempt. If `node` is set, that endpoint responds without a quorum. `timeoutMs` also applies if the console hangs. */
 async function attempt(method, message, { signal, node, timeoutMs }) {
-  const headers = { ...(node && { 'Lapse-Node': node }), ...(timeoutMs && { 'Connect-Timeout-Ms': Math.round(timeoutMs) }) };
+  const headers = {
+    ...(node && { 'Lapse-Node': node }),
+    ...(timeoutMs && { 'Connect-Timeout-Ms': Math.round(timeoutMs) }),
+  };
   const signals = [signal, timeoutMs && AbortSignal.timeout(Math.round(timeoutMs) + CONSOLE_MS)].filter(Boolean);
   const response = await post(`/lapse.v1.${method}`, message, headers, AbortSignal.any(signals));
   if (!response.ok) throw await errorOf(response);
-  const body = parse(await response.text().catch(() => { throw new CallError('unavailable', 'the response was interrupted'); }));
+  const body = parse(
+    await response.text().catch(() => {
+      throw new CallError('unavailable', 'the response was interrupted');
+    }),
+  );
   if (body.time_ms && !node) updateClusterTime(body.time_ms);
   return body;
 }
@@ -62,14 +93,23 @@ async function recover(error, mayRetry) {
 /** Makes one attempt to read. It is aborted when an outage starts, so that waiting reads do not use up the browser's connections. */
 async function read(method, message, signal) {
   const node = outage.get()?.endpoint;
-  const unavailable = new CallError('unavailable', 'This data cannot be read while the cluster is unavailable. The page retries automatically.');
+  const unavailable = new CallError(
+    'unavailable',
+    'This data cannot be read while the cluster is unavailable. The page retries automatically.',
+  );
   if (outage.get() && !node) throw unavailable;
   const outageAbort = new AbortController();
   const end = outage.listen(found => found && !node && outageAbort.abort());
   try {
-    return await attempt(method, message, { signal: AbortSignal.any([signal, outageAbort.signal].filter(Boolean)), node, timeoutMs: node && ATTEMPT_MS });
+    return await attempt(method, message, {
+      signal: AbortSignal.any([signal, outageAbort.signal].filter(Boolean)),
+      node,
+      timeoutMs: node && ATTEMPT_MS,
+    });
   } catch (error) {
-    throw !signal?.aborted && (outageAbort.signal.aborted || (node && WITHOUT_OUTCOME.has(error.code))) ? unavailable : error;
+    throw !signal?.aborted && (outageAbort.signal.aborted || (node && WITHOUT_OUTCOME.has(error.code)))
+      ? unavailable
+      : error;
   } finally {
     end();
   }
@@ -81,13 +121,16 @@ async function read(method, message, signal) {
  */
 export async function call(method, message = {}, { signal } = {}) {
   const untilMs = performance.now() + READ_MS;
-  for (let inOutage = 0; ;) {
+  for (let inOutage = 0; ; ) {
     try {
       const response = await read(method, message, signal);
       if (response.revision) setStartPosition(`${response.epoch}-${response.revision}`);
       return response;
     } catch (error) {
-      await recover(error, !signal?.aborted && (!outage.get() || ++inOutage < OUTAGE_READS) && performance.now() < untilMs);
+      await recover(
+        error,
+        !signal?.aborted && (!outage.get() || ++inOutage < OUTAGE_READS) && performance.now() < untilMs,
+      );
     }
   }
 }
@@ -96,9 +139,14 @@ const undecided = new Map(); // Maps each write with an unknown outcome to its r
 
 /** Calls a method that writes. The write is applied at most once, even if the user retries it after an unknown outcome. */
 export async function change(method, message) {
-  const what = JSON.stringify([method, message]), request_id = undecided.get(what) ?? crypto.randomUUID();
+  const what = JSON.stringify([method, message]),
+    request_id = undecided.get(what) ?? crypto.randomUUID();
   if (outage.get()) await pause(RECOVERY_MS);
-  if (outage.get()) throw new CallError('unavailable', 'Nothing was sent, because the cluster is unavailable. Retry when it has recovered.');
+  if (outage.get())
+    throw new CallError(
+      'unavailable',
+      'Nothing was sent, because the cluster is unavailable. Retry when it has recovered.',
+    );
   undecided.delete(what);
   const untilMs = performance.now() + CHANGE_MS;
   for (;;) {
@@ -108,7 +156,10 @@ export async function change(method, message) {
       const mayRetry = !outage.get() && performance.now() < untilMs;
       if (WITHOUT_OUTCOME.has(error.code) && !mayRetry) {
         undecided.set(what, request_id);
-        throw new CallError('unknown', 'The cluster did not respond, and may still apply this change. It is safe to retry: the change is applied only once.');
+        throw new CallError(
+          'unknown',
+          'The cluster did not respond, and may still apply this change. It is safe to retry: the change is applied only once.',
+        );
       }
       await recover(error, mayRetry);
     }
@@ -116,11 +167,15 @@ export async function change(method, message) {
 }
 
 /** Calls one endpoint of the profile, once. The node responds from its local state. */
-export const callNode = (node, method, { signal, timeoutMs = ATTEMPT_MS } = {}) => attempt(method, {}, { signal, node, timeoutMs });
+export const callNode = (node, method, { signal, timeoutMs = ATTEMPT_MS } = {}) =>
+  attempt(method, {}, { signal, node, timeoutMs });
 
 /** Returns whether a quorum responds to a cheap read in time. A refusal also counts as a response. */
-export const hasQuorum = () => attempt('Policies/List', { prefix: 'zzzz', page_size: 1 }, { timeoutMs: PULSE_MS })
-  .then(() => true, error => !WITHOUT_OUTCOME.has(error.code));
+export const hasQuorum = () =>
+  attempt('Policies/List', { prefix: 'zzzz', page_size: 1 }, { timeoutMs: PULSE_MS }).then(
+    () => true,
+    error => !WITHOUT_OUTCOME.has(error.code),
+  );
 
 /** Yields the responses of a list method, page by page. */
 export async function* pages(method, message, options) {
@@ -139,7 +194,7 @@ async function* readEvents(body) {
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   try {
-    for (let piece; !(piece = await reader.read()).done;) {
+    for (let piece; !(piece = await reader.read()).done; ) {
       const blocks = (rest + piece.value).split('\n\n');
       rest = blocks.pop();
       yield* blocks.map(readEvent).filter(event => event.data !== undefined);
@@ -178,7 +233,11 @@ export async function* stream(method, message, { lastId, signal } = {}) {
 
 /** Fetches a document that the console generates, such as /console/who. */
 export async function fetchDocument(path, query) {
-  if (outage.get()) throw new CallError('unavailable', 'This document cannot be generated while the cluster is unavailable. Open it again when the cluster has recovered.');
+  if (outage.get())
+    throw new CallError(
+      'unavailable',
+      'This document cannot be generated while the cluster is unavailable. Open it again when the cluster has recovered.',
+    );
   const response = await authenticatedFetch(`/console/${path}?${new URLSearchParams(query)}`);
   if (!response.ok) {
     const error = await errorOf(response);

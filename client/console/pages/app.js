@@ -35,23 +35,40 @@ const PAGES = [
   { path: 'agents', name: 'AI agents', short: 'Agents', icon: 'agents', page: Agents, roles: ['operator', 'auditor'] },
   { path: 'waiting', name: 'Waiting for me', short: 'Waiting', icon: 'waiting', page: Queue, roles: ['approver'] },
   { path: 'revoke', name: 'Revoke', icon: 'revoke', page: Revoke, roles: ['operator', 'approver'] },
-  { path: 'exposures', name: 'Exposures', short: 'Open', icon: 'exposures', page: Exposures, roles: ['operator', 'auditor'] },
+  {
+    path: 'exposures',
+    name: 'Exposures',
+    short: 'Open',
+    icon: 'exposures',
+    page: Exposures,
+    roles: ['operator', 'auditor'],
+  },
   { path: 'cluster', name: 'Cluster', icon: 'cluster', page: Cluster, roles: ['operator', 'auditor'] },
   { path: 'probes', name: 'Probes', icon: 'probes', page: Probes, roles: ['operator', 'auditor', 'approver'] },
-  { path: 'standing', name: 'Standing access', short: 'Standing', icon: 'standing', page: Standing, roles: ['operator', 'auditor'] },
+  {
+    path: 'standing',
+    name: 'Standing access',
+    short: 'Standing',
+    icon: 'standing',
+    page: Standing,
+    roles: ['operator', 'auditor'],
+  },
   { path: 'evidence', name: 'Evidence', icon: 'evidence', page: Evidence, roles: ['operator', 'auditor'] },
 ];
 /** Shows an existing request if the path has an ID, and otherwise the form for a new request. */
-const AnyRequest = ({ path, query }) => (path[1] ? html`<${OneRequest} id=${path[1]} />` : html`<${Request} query=${query} />`);
+const AnyRequest = ({ path, query }) =>
+  path[1] ? html`<${OneRequest} id=${path[1]} />` : html`<${Request} query=${query} />`;
 
 function App() {
-  const state = useValue(session.state), me = useValue(session.info);
+  const state = useValue(session.state),
+    me = useValue(session.info);
   if (state === session.OUT) return html`<${LockedOut} />`;
   if (state === session.STARTING || !me) return html`<${Starting} />`;
   return me.name ? html`<${Frame} key=${me.name} me=${me} />` : html`<${UnknownUser} me=${me} />`;
 }
 
-const Brand = ({ profile = '' }) => html`<p class="brand"><img src="icon.svg" alt="" width="24" height="24" /><b>Lapse</b><span>${plain(profile)}</span></p>`;
+const Brand = ({ profile = '' }) =>
+  html`<p class="brand"><img src="icon.svg" alt="" width="24" height="24" /><b>Lapse</b><span>${plain(profile)}</span></p>`;
 
 /** The empty frame. index.html has the same markup, so that it appears before the scripts have loaded. */
 const Starting = () => html`<header class="side"><${Brand} /></header><main><${Loading} /></main>`;
@@ -59,7 +76,11 @@ const Starting = () => html`<header class="side"><${Brand} /></header><main><${L
 function Frame({ me }) {
   const { path, query, isBare } = useValue(route);
   const isLanding = isBare && session.hasRole(me, 'approver');
-  const Page = isLanding ? Landing : path[0] === 'request' ? AnyRequest : PAGES.find(page => page.path === path[0])?.page ?? MyAccess;
+  const Page = isLanding
+    ? Landing
+    : path[0] === 'request'
+      ? AnyRequest
+      : (PAGES.find(page => page.path === path[0])?.page ?? MyAccess);
   return html`
     <${WithWaiting} me=${me}>
       <${Side} me=${me} at=${isLanding ? null : path[0]} />
@@ -73,7 +94,9 @@ function Landing() {
   const { waiting, reviews, error } = useWaiting();
   const hasWork = waiting?.length > 0 || reviews?.length > 0 || !session.hasRole(session.info.get(), 'requester');
   const isKnown = Boolean(hasWork || error || (waiting && reviews));
-  useLayoutEffect(() => { if (isKnown) land(hasWork ? 'waiting' : ''); }, [isKnown]);
+  useLayoutEffect(() => {
+    if (isKnown) land(hasWork ? 'waiting' : '');
+  }, [isKnown]);
   return html`<${Loading} />`;
 }
 
@@ -84,28 +107,45 @@ function toContent(event) {
 
 function Side({ me, at }) {
   const { waiting = [], reviews = [] } = useWaiting();
-  const counts = { waiting: waiting.length + reviews.length, revoke: useHoldCount(me), agents: useAgentCount(me), exposures: useExposureCount(me) };
-  useEffect(() => live.listen(({ event }) => {
-    if (event?.grant?.subject === me.name && event.grant.resource.startsWith(ROLES)) session.refreshInfo(); // One of the user's roles was granted or has ended.
-  }), [me.name]);
-  const pages = PAGES.filter(page => !page.roles || session.hasRole(me, ...page.roles) || (page.path === 'agents' && (counts.agents > 0 || at === 'agents')));
+  const counts = {
+    waiting: waiting.length + reviews.length,
+    revoke: useHoldCount(me),
+    agents: useAgentCount(me),
+    exposures: useExposureCount(me),
+  };
+  useEffect(
+    () =>
+      live.listen(({ event }) => {
+        if (event?.grant?.subject === me.name && event.grant.resource.startsWith(ROLES)) session.refreshInfo(); // One of the user's roles was granted or has ended.
+      }),
+    [me.name],
+  );
+  const pages = PAGES.filter(
+    page =>
+      !page.roles ||
+      session.hasRole(me, ...page.roles) ||
+      (page.path === 'agents' && (counts.agents > 0 || at === 'agents')),
+  );
   return html`
     <header class="side">
       <a class="skip" href="#" onClick=${toContent}>Skip to content</a>
       <${Brand} profile=${me.profile} />
-      <nav aria-label="Pages"><ul>${pages.map(page => html`
+      <nav aria-label="Pages"><ul>${pages.map(
+        page => html`
         <li key=${page.path}>
           <a href=${link(page.path)} aria-current=${page.path === at ? 'page' : undefined}>
             <${Icon} name=${page.icon} /><span class="wide">${page.name}</span><span class="narrow">${page.short ?? page.name}</span>
             ${counts[page.path] > 0 && html`<span class="count">${counts[page.path].toLocaleString('en')}</span>`}
           </a>
-        </li>`)}</ul></nav>
+        </li>`,
+      )}</ul></nav>
       <${Me} me=${me} />
     </header>`;
 }
 
 function Me({ me }) {
-  const connected = useValue(live.connected), isOut = useValue(outage);
+  const connected = useValue(live.connected),
+    isOut = useValue(outage);
   const logOut = useAction(session.logOut);
   return html`
     <div class="me">
@@ -134,7 +174,8 @@ function Advice({ message }) {
 
 /** Shows an authentication or connection problem. Form input is kept, and rejected calls are retried when the problem is resolved. */
 function ProblemBanner() {
-  const problem = useValue(session.problem), isOut = useValue(outage);
+  const problem = useValue(session.problem),
+    isOut = useValue(outage);
   return problem && !isOut && html`<div class="banner" role="alert"><${Advice} message=${problem.message} /></div>`;
 }
 

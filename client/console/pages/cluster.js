@@ -12,20 +12,40 @@ import { count, list, plain, prose, shown } from './text.js';
 import { date, duration, moment, now } from './time.js';
 import { Badge, Facts, Failure, Icon, Loading, PageHead, useFirst } from './ui.js';
 
-const STATUS_EACH_MS = 3000, LATENCY_EACH_MS = 60_000, HOUR = 3600_000, SOON = 14 * 24 * HOUR;
+const STATUS_EACH_MS = 3000,
+  LATENCY_EACH_MS = 60_000,
+  HOUR = 3600_000,
+  SOON = 14 * 24 * HOUR;
 const OUT = 'The cluster is unavailable. The data on this page may be out of date.';
 const RECENT_BARRIERS = { filter: { types: [17] }, descending: true, page_size: 1000 }; // lapse.v1.EVENT_BARRIER_COMPLETED
-const POINTS = ['EVENT_POINT_REGISTERED', 'EVENT_POINT_FENCED', 'EVENT_POINT_ENDED', 'EVENT_SESSION_STARTED', 'EVENT_SESSION_ENDED', 'EVENT_EXPOSURE_RESOLVED'];
+const POINTS = [
+  'EVENT_POINT_REGISTERED',
+  'EVENT_POINT_FENCED',
+  'EVENT_POINT_ENDED',
+  'EVENT_SESSION_STARTED',
+  'EVENT_SESSION_ENDED',
+  'EVENT_EXPOSURE_RESOLVED',
+];
 
 export function Cluster() {
   const { response: status, error } = useQuery('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
-  const { response } = useQuery('Enforcement/ListPoints', {}, { list: 'points', after: POINTS, eachMs: 10 * STATUS_EACH_MS });
+  const { response } = useQuery(
+    'Enforcement/ListPoints',
+    {},
+    { list: 'points', after: POINTS, eachMs: 10 * STATUS_EACH_MS },
+  );
   const each = useEachNode();
-  const exposures = useExposures(), probes = useProbeResults();
-  const expiries = useRoleExpiries(), out = useValue(outage);
-  if (!status) return html`<${PageHead} title="Cluster" />${error ? html`<${Failure} error=${error} />` : html`<${Loading} />`}`;
-  const points = response?.points ?? [], errors = error ? [`The cluster status could not be read: ${plain(error.message)}`] : [];
-  const alarms = out ? [OUT] : [...errors, ...exposureAlarms(exposures), ...probeAlarms(probes), ...alarmsOf(status, each)];
+  const exposures = useExposures(),
+    probes = useProbeResults();
+  const expiries = useRoleExpiries(),
+    out = useValue(outage);
+  if (!status)
+    return html`<${PageHead} title="Cluster" />${error ? html`<${Failure} error=${error} />` : html`<${Loading} />`}`;
+  const points = response?.points ?? [],
+    errors = error ? [`The cluster status could not be read: ${plain(error.message)}`] : [];
+  const alarms = out
+    ? [OUT]
+    : [...errors, ...exposureAlarms(exposures), ...probeAlarms(probes), ...alarmsOf(status, each)];
   return html`
     <${PageHead} title="Cluster" lead=${plain(status.cluster)} />
     <${Alarms} of=${[...alarms, ...roleExpiryAlarms(expiries)]} isComplete=${Boolean(exposures.response && probes.response)} />
@@ -41,7 +61,10 @@ function useEvery(ms, poll) {
     const abort = new AbortController();
     poll(abort.signal);
     const timer = setInterval(() => document.hidden || poll(abort.signal), ms);
-    return () => { clearInterval(timer); abort.abort(); };
+    return () => {
+      clearInterval(timer);
+      abort.abort();
+    };
   }, []);
 }
 
@@ -50,8 +73,11 @@ function useEachNode() {
   const [each, setEach] = useState({});
   useEvery(STATUS_EACH_MS, async signal => {
     if (outage.get()) return; // During an outage, outage.js is already polling the nodes.
-    const responses = await Promise.all(endpoints().map(endpoint => callNode(endpoint, 'Cluster/Status', { signal }).catch(() => null)));
-    if (!signal.aborted) setEach(Object.fromEntries(responses.filter(Boolean).map(response => [response.node_id, response])));
+    const responses = await Promise.all(
+      endpoints().map(endpoint => callNode(endpoint, 'Cluster/Status', { signal }).catch(() => null)),
+    );
+    if (!signal.aborted)
+      setEach(Object.fromEntries(responses.filter(Boolean).map(response => [response.node_id, response])));
   });
   return each;
 }
@@ -65,20 +91,31 @@ function certificateAlarm(owner, expiresMs) {
 }
 
 function timeAlarms({ cluster_time: time, epoch_start: start }) {
-  const unverified = 'Cluster time is unverified, so all access is denied. Fix the nodes\' clocks, or run `lapse cluster set-time`.';
+  const unverified =
+    "Cluster time is unverified, so all access is denied. Fix the nodes' clocks, or run `lapse cluster set-time`.";
   const closed = 'The cluster was restored, and serves only operators until one of them runs `lapse cluster open`.';
   return [...(time?.unverified ? [unverified] : []), ...(start && !start.opened_ms ? [closed] : [])];
 }
 
 function nodeAlarms({ nodes, leader_id: leader, warnings }, each) {
-  const lost = nodes.filter(node => node.link === 'unreachable'), voters = nodes.filter(node => node.role === 'voter').length;
+  const lost = nodes.filter(node => node.link === 'unreachable'),
+    voters = nodes.filter(node => node.role === 'voter').length;
   const left = voters - lost.filter(node => node.role === 'voter').length;
-  const advice = left - 1 > voters / 2 ? 'The other nodes still have a quorum.' : left > voters / 2 ? 'The cluster loses its quorum if one more voter fails.' : 'Restart it.';
+  const advice =
+    left - 1 > voters / 2
+      ? 'The other nodes still have a quorum.'
+      : left > voters / 2
+        ? 'The cluster loses its quorum if one more voter fails.'
+        : 'Restart it.';
   const full = Object.values(each).filter(node => node.disk_is_low);
   const hasPolled = Object.keys(each).length > 0; // All nodes are polled together, so one response means that the poll is complete.
   const silent = nodes.filter(node => hasPolled && node.link !== 'unreachable' && !each[node.id]);
   return [
-    ...(leader ? [] : ['The cluster has no leader, so access cannot be granted or revoked. Check that a majority of the nodes is running.']),
+    ...(leader
+      ? []
+      : [
+          'The cluster has no leader, so access cannot be granted or revoked. Check that a majority of the nodes is running.',
+        ]),
     ...(warnings ?? []).map(warning => `${warning[0].toUpperCase()}${warning.slice(1)}.`),
     ...lost.map(node => `Node ${node.id} is unreachable. ${advice}`),
     ...full.map(node => `The disk of node ${node.node_id} is nearly full. Free disk space on that node.`),
@@ -94,14 +131,17 @@ function alarmsOf(status, each) {
     ...timeAlarms(status),
     ...status.nodes.flatMap(node => certificateAlarm(`Node ${node.id}'s`, node.certificate_expires_ms)),
     ...certificateAlarm('The CA', status.ca_expires_ms),
-    ...(status.certificates ?? []).flatMap(({ name, expires_ms }) => certificateAlarm(`The offline operator ${plain(name)}'s`, expires_ms)),
+    ...(status.certificates ?? []).flatMap(({ name, expires_ms }) =>
+      certificateAlarm(`The offline operator ${plain(name)}'s`, expires_ms),
+    ),
     ...(versions.size > 1 ? ['The nodes run different versions. Finish the upgrade.'] : []),
   ];
 }
 
 /** `isComplete`: the exposures and the probe results have arrived. Until then, an empty list of alarms proves nothing. */
 function Alarms({ of: alarms, isComplete }) {
-  if (alarms.length > 0) return html`<div role="status"><ul class="alarms">${alarms.map(alarm => html`<li key=${alarm}>${prose(alarm)}</li>`)}</ul></div>`;
+  if (alarms.length > 0)
+    return html`<div role="status"><ul class="alarms">${alarms.map(alarm => html`<li key=${alarm}>${prose(alarm)}</li>`)}</ul></div>`;
   if (!isComplete) return html`<p class="soft" role="status">Checking exposures and probes …</p>`;
   return html`<p class="well" role="status"><${Icon} name="check" />All is well</p>`;
 }
@@ -144,20 +184,24 @@ function lagOf(node, each) {
   return entries <= 0 ? 'none' : count(entries, 'entry', 'entries');
 }
 
-const spaceOf = bytes => (bytes >= 1e9 ? `${Math.round(bytes / 1e9).toLocaleString('en')} GB free` : `${Math.round(bytes / 1e6)} MB free`);
+const spaceOf = bytes =>
+  bytes >= 1e9 ? `${Math.round(bytes / 1e9).toLocaleString('en')} GB free` : `${Math.round(bytes / 1e6)} MB free`;
 
 const Nodes = ({ status, each, out }) => html`
   <section>
     <h2>Nodes</h2>
-    <ul class="tiles">${status.nodes.map(node => html`
+    <ul class="tiles">${status.nodes.map(
+      node => html`
       <${Node} key=${node.id} node=${node} each=${each} out=${out} isLeader=${!out && node.id === status.leader_id}
-        isPreferred=${status.preference?.nodes?.some(({ id }) => id === node.id)} />`)}</ul>
+        isPreferred=${status.preference?.nodes?.some(({ id }) => id === node.id)} />`,
+    )}</ul>
   </section>`;
 
 /** `node` is the node as a peer reports it, and `each` has the nodes' own reports. The outage `out` takes precedence over both. */
 function Node({ node, each, out, isLeader, isPreferred }) {
   const own = each[node.id];
-  const isReached = node.link !== 'unreachable' && (!out || (out.endpoint && !out.away.some(away => away.id === node.id)));
+  const isReached =
+    node.link !== 'unreachable' && (!out || (out.endpoint && !out.away.some(away => away.id === node.id)));
   const facts = [
     ['Link', html`<${Dot} isHealthy=${isReached} />${!isReached ? 'Unreachable' : out ? 'Responding' : 'Connected'}`],
     ['Lag', own && lagOf(own, each)],
@@ -176,7 +220,7 @@ function byScope(points) {
   const scopes = new Map();
   for (const point of points) {
     const scope = list((point.scope ?? []).map(plain));
-    scopes.set(scope, [...scopes.get(scope) ?? [], point]);
+    scopes.set(scope, [...(scopes.get(scope) ?? []), point]);
   }
   return [...scopes].sort(([a], [b]) => (a < b ? -1 : 1));
 }
@@ -187,9 +231,11 @@ function Points({ points }) {
     <section>
       <h2>Enforcement points</h2>
       ${points.length === 0 && html`<p class="soft">No enforcement point is registered, so grants are not enforced.</p>`}
-      ${byScope(first).map(([scope, members]) => html`
+      ${byScope(first).map(
+        ([scope, members]) => html`
         <h3 class="scope">${scope}</h3>
-        <ul class="rows">${members.map(point => html`<${Point} key=${point.instance} point=${point} />`)}</ul>`)}
+        <ul class="rows">${members.map(point => html`<${Point} key=${point.instance} point=${point} />`)}</ul>`,
+      )}
       ${more}
     </section>`;
 }

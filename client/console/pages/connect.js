@@ -10,7 +10,11 @@ import { plain, shown } from './text.js';
 import { moment } from './time.js';
 import { Button, Choice, Command, Dialog, Facts, Failure, Field, Loading, shellWord, useAction } from './ui.js';
 
-const CLIENTS = [['psql', 'psql'], ['jdbc', 'JDBC, DBeaver, DataGrip'], ['other', 'pgAdmin and others']];
+const CLIENTS = [
+  ['psql', 'psql'],
+  ['jdbc', 'JDBC, DBeaver, DataGrip'],
+  ['other', 'pgAdmin and others'],
+];
 
 const defaultAction = grant => grant.actions.find(each => each !== 'connect') ?? grant.actions[0];
 
@@ -24,12 +28,19 @@ export function Connect({ grant, onClose }) {
     <${Dialog} title="How to connect" onClose=${onClose} ignoresBackdrop=${password !== null}>
       <${Failure} error=${error} />
       ${!response && !error && html`<${Loading} />`}
-      ${isDatabase && (info.get().can_log_out
-    ? html`<${WithPassword} grant=${grant} password=${password} onPassword=${setPassword} />`
-    : html`<${WithLapse} grant=${grant} />`)}
+      ${
+        isDatabase &&
+        (info.get().can_log_out
+          ? html`<${WithPassword} grant=${grant} password=${password} onPassword=${setPassword} />`
+          : html`<${WithLapse} grant=${grant} />`)
+      }
       ${others.length > 0 && html`<p>Connect to:</p>${others.map(address => html`<${Command} key=${address} text=${address} />`)}`}
-      ${response && !isDatabase && html`
-        <p>Use ${shown(grant.resource)} as usual. You have access until ${moment(grant.deadline_ms)}, and no further setup is required.</p>`}
+      ${
+        response &&
+        !isDatabase &&
+        html`
+        <p>Use ${shown(grant.resource)} as usual. You have access until ${moment(grant.deadline_ms)}, and no further setup is required.</p>`
+      }
       <div class="buttons end"><${Button} onClick=${onClose}>Close<//></div>
     <//>`;
 }
@@ -57,8 +68,16 @@ function useSettings(request) {
   useEffect(() => {
     let isCurrent = true;
     setView({});
-    if (request.resource) requestConnection(request).then(settings => ({ settings }), error => ({ error })).then(next => isCurrent && setView(next));
-    return () => { isCurrent = false; };
+    if (request.resource)
+      requestConnection(request)
+        .then(
+          settings => ({ settings }),
+          error => ({ error }),
+        )
+        .then(next => isCurrent && setView(next));
+    return () => {
+      isCurrent = false;
+    };
   }, [request.resource, request.action]);
   return view;
 }
@@ -70,11 +89,17 @@ function WithPassword({ grant, password, onPassword }) {
   const request = { grant_id: grant.id, resource, action };
   const { settings, error } = useSettings(request);
   return html`
-    ${isSubtree && html`
+    ${
+      isSubtree &&
+      html`
       <${Field} label="Database" class="mono" spellcheck="false" placeholder=${grant.resource.replace('*', 'orders')} value=${resource}
-        onValue=${text => setResource(text.trim())} />`}
-    ${grant.actions.length > 1 && html`
-      <${Choice} label="Action" options=${grant.actions.map(each => [each, plain(each)])} isChosen=${each => each === action} onValue=${setAction} />`}
+        onValue=${text => setResource(text.trim())} />`
+    }
+    ${
+      grant.actions.length > 1 &&
+      html`
+      <${Choice} label="Action" options=${grant.actions.map(each => [each, plain(each)])} isChosen=${each => each === action} onValue=${setAction} />`
+    }
     <${Failure} error=${error} />
     ${error?.code === 'failed_precondition' && html`<h3>On a machine with Lapse</h3><${WithLapse} grant=${grant} />`}
     ${resource && !settings && !error && html`<${Loading} />`}
@@ -85,8 +110,14 @@ function WithPassword({ grant, password, onPassword }) {
 function Settings({ settings }) {
   const [client, setClient] = useState(CLIENTS[0][0]);
   const file = html`<code>${settings.ca_file}</code>`;
-  const fields = [['Host', settings.host], ['Port', settings.port], ['Database', settings.database], ['User', settings.user],
-    ['SSL mode', 'verify-full'], ['Root certificate', settings.ca_file]];
+  const fields = [
+    ['Host', settings.host],
+    ['Port', settings.port],
+    ['Database', settings.database],
+    ['User', settings.user],
+    ['SSL mode', 'verify-full'],
+    ['Root certificate', settings.ca_file],
+  ];
   return html`
     <h3>1. Save the CA certificate</h3>
     <p><a class="button" download=${settings.ca_file} href="data:application/x-pem-file,${encodeURIComponent(settings.ca_certificate)}">Download ${settings.ca_file}</a></p>
@@ -98,13 +129,19 @@ function Settings({ settings }) {
 }
 
 function Password({ request, created, onCreated }) {
-  const { run, busy, error } = useAction(async () => onCreated(await requestConnection({ ...request, create_password: true })));
+  const { run, busy, error } = useAction(async () =>
+    onCreated(await requestConnection({ ...request, create_password: true })),
+  );
   return html`
     <h3>3. Enter the password in your client</h3>
-    ${created ? html`
+    ${
+      created
+        ? html`
       <${Command} text=${created.password} />
       <p class="soft">Copy the password now, because it is shown only once. It expires at ${moment(created.expires_ms)}.
-        ${' '}If your access ends earlier or you log out, it becomes invalid and your connections are terminated.</p>` : html`
+        ${' '}If your access ends earlier or you log out, it becomes invalid and your connections are terminated.</p>`
+        : html`
       <${Failure} error=${error} />
-      <div class="buttons"><${Button} kind="primary" busy=${busy} onClick=${run}>Show password<//><span class="soft">It is shown only once.</span></div>`}`;
+      <div class="buttons"><${Button} kind="primary" busy=${busy} onClick=${run}>Show password<//><span class="soft">It is shown only once.</span></div>`
+    }`;
 }

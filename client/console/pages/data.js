@@ -9,7 +9,12 @@ const GATHER_MS = 40; // Events arrive in bursts, and the page is rendered once 
 /** Calls `action` once for all calls within GATHER_MS. */
 function debounced(action) {
   let timer = null;
-  const later = () => { timer ??= setTimeout(() => { timer = null; action(); }, GATHER_MS); };
+  const later = () => {
+    timer ??= setTimeout(() => {
+      timer = null;
+      action();
+    }, GATHER_MS);
+  };
   later.cancel = () => clearTimeout(timer);
   return later;
 }
@@ -53,7 +58,9 @@ class LiveGrants {
 
   load() {
     this.loading++;
-    this.readAll().catch(error => this.isComplete || this.show({ grants: null, error })).finally(() => this.loading--);
+    this.readAll()
+      .catch(error => this.isComplete || this.show({ grants: null, error }))
+      .finally(() => this.loading--);
   }
 
   async readAll() {
@@ -68,7 +75,8 @@ class LiveGrants {
       this.publish();
     }
     this.isComplete = true;
-    for (const [id, grant] of this.grants) if (!this.wanted(grant) || (grant.revision <= upTo && !listed.has(id))) this.grants.delete(id);
+    for (const [id, grant] of this.grants)
+      if (!this.wanted(grant) || (grant.revision <= upTo && !listed.has(id))) this.grants.delete(id);
   }
 }
 
@@ -91,7 +99,7 @@ const MOST = 10_000; // Maximum number of list entries that a page reads.
 async function readList(method, message, list, options) {
   const entries = [];
   for await (const page of pages(method, message, options)) {
-    entries.push(...page[list] ?? []);
+    entries.push(...(page[list] ?? []));
     if (!page.next_page_token || entries.length >= MOST) return { ...page, [list]: entries };
   }
 }
@@ -107,14 +115,21 @@ export function useQuery(method, message = {}, { list = null, eachMs = 0, after 
     if (!method) return undefined;
     const abort = new AbortController();
     const send = options => (list ? readList(method, message, list, options) : call(method, message, options));
-    const load = () => send({ signal: abort.signal }).then(
-      response => setView({ response }),
-      error => error.name === 'AbortError' || setView(before => ({ ...before, error })));
+    const load = () =>
+      send({ signal: abort.signal }).then(
+        response => setView({ response }),
+        error => error.name === 'AbortError' || setView(before => ({ ...before, error })),
+      );
     const again = debounced(load);
     const end = listen(({ event, resync }) => (resync || after.includes(event?.type)) && again());
     const timer = eachMs && setInterval(() => document.hidden || load(), eachMs);
     load();
-    return () => { abort.abort(); end(); again.cancel(); clearInterval(timer); };
+    return () => {
+      abort.abort();
+      end();
+      again.cancel();
+      clearInterval(timer);
+    };
   }, [method, JSON.stringify(message)]);
   return view;
 }

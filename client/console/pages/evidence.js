@@ -10,7 +10,12 @@ import { count, list, person, plain, shown } from './text.js';
 import { moment } from './time.js';
 import { Badge, Button, Choice, Empty, Failure, Field, Loading, PageHead, useFirst } from './ui.js';
 
-const PERIODS = [['-1d', 'Last day'], ['-7d', 'Last 7 days'], ['-30d', 'Last 30 days'], ['', 'Between …']];
+const PERIODS = [
+  ['-1d', 'Last day'],
+  ['-7d', 'Last 7 days'],
+  ['-30d', 'Last 30 days'],
+  ['', 'Between …'],
+];
 
 export function Evidence({ path, query }) {
   if (path[1] === 'report') return html`<${Report} query=${query} />`;
@@ -32,8 +37,13 @@ function useDocument(name, query) {
     let wanted = true;
     const show = next => wanted && setView(next);
     setView({});
-    fetchDocument(name, query).then(content => show({ content }), error => show({ error }));
-    return () => { wanted = false; };
+    fetchDocument(name, query).then(
+      content => show({ content }),
+      error => show({ error }),
+    );
+    return () => {
+      wanted = false;
+    };
   }, [name, JSON.stringify(query)]);
   return view;
 }
@@ -42,7 +52,8 @@ function useDocument(name, query) {
 
 function Search({ query }) {
   const [resource, setResource] = useState(query.get('resource') ?? '');
-  const [from, setFrom] = useState(query.get('from') ?? PERIODS[0][0]), [to, setTo] = useState(query.get('to') ?? '');
+  const [from, setFrom] = useState(query.get('from') ?? PERIODS[0][0]),
+    [to, setTo] = useState(query.get('to') ?? '');
   const period = from.startsWith('-') ? from : '';
   const search = event => {
     event.preventDefault();
@@ -53,11 +64,14 @@ function Search({ query }) {
       <${Field} label="Resource" required placeholder="db/prod/orders" hint="A resource, or a subtree such as db/prod/*" spellcheck="false"
         value=${resource} onValue=${setResource} />
       <${Choice} label="When" options=${PERIODS} isChosen=${value => value === period} onValue=${setFrom} />
-      ${!period && html`
+      ${
+        !period &&
+        html`
         <div class="between">
           <${Field} label="From" type="datetime-local" required value=${from} onValue=${setFrom} />
           <${Field} label="To" type="datetime-local" value=${to} onValue=${setTo} />
-        </div>`}
+        </div>`
+      }
       <div class="buttons"><${Button} kind="primary" type="submit">Search<//></div>
     </form>`;
 }
@@ -67,7 +81,11 @@ const inZone = text => (text.includes('T') ? new Date(text).toISOString().replac
 
 function AccessHistory({ query }) {
   const times = ['from', 'to'].filter(name => query.get(name)).map(name => [name, inZone(query.get(name))]);
-  const { content, error } = useDocument('who', { resource: query.get('resource'), ...Object.fromEntries(times), format: 'json' });
+  const { content, error } = useDocument('who', {
+    resource: query.get('resource'),
+    ...Object.fromEntries(times),
+    format: 'json',
+  });
   if (!content) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   return html`<${AccessTable} ...${content} />`;
 }
@@ -125,9 +143,15 @@ function Report({ query }) {
 
 /** Lists the campaigns in progress, if the user may list them. */
 function Campaigns() {
-  const { response } = useQuery('Eligibilities/ListCampaigns', {}, { list: 'campaigns', after: ['EVENT_CAMPAIGN_STARTED', 'EVENT_CAMPAIGN_ENDED'] });
-  return (response?.campaigns ?? []).map(({ name, due_ms }) => html`
-    <p key=${name}>Campaign <a href=${link('evidence', 'campaign', { name })}>${shown(name)}</a> is due ${moment(due_ms)}.</p>`);
+  const { response } = useQuery(
+    'Eligibilities/ListCampaigns',
+    {},
+    { list: 'campaigns', after: ['EVENT_CAMPAIGN_STARTED', 'EVENT_CAMPAIGN_ENDED'] },
+  );
+  return (response?.campaigns ?? []).map(
+    ({ name, due_ms }) => html`
+    <p key=${name}>Campaign <a href=${link('evidence', 'campaign', { name })}>${shown(name)}</a> is due ${moment(due_ms)}.</p>`,
+  );
 }
 
 function Campaign({ name }) {
@@ -140,7 +164,9 @@ function Campaign({ name }) {
 /** Shows a complete HTML document in a frame that cannot run scripts. The frame grows to the height of the document. */
 function Page({ content, error, title }) {
   if (!content) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
-  const fit = ({ target }) => { target.style.height = `${target.contentDocument.documentElement.scrollHeight + 8}px`; };
+  const fit = ({ target }) => {
+    target.style.height = `${target.contentDocument.documentElement.scrollHeight + 8}px`;
+  };
   return html`<iframe class="document" title=${title} sandbox="allow-same-origin" srcdoc=${content} onLoad=${fit} />`;
 }
 

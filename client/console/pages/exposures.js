@@ -9,7 +9,20 @@ import { link } from './route.js';
 import { hasRole, info } from './session.js';
 import { count, people, person, plain, shown } from './text.js';
 import { moment } from './time.js';
-import { Badge, Button, Command, Empty, Facts, Failure, Field, Loading, PageHead, notify, useAction, useFirst } from './ui.js';
+import {
+  Badge,
+  Button,
+  Command,
+  Empty,
+  Facts,
+  Failure,
+  Field,
+  Loading,
+  PageHead,
+  notify,
+  useAction,
+  useFirst,
+} from './ui.js';
 
 // The reason of an exposure can change without an event, so the list is also polled.
 const REFRESH = { after: ['EVENT_EXPOSURE_OPENED', 'EVENT_EXPOSURE_RESOLVED'], eachMs: 10_000 };
@@ -35,7 +48,8 @@ const RESOLUTIONS = {
 };
 
 /** Returns {response, error} for the open exposures. Sends no request unless `isWanted`. */
-export const useExposures = (isWanted = true) => useQuery(isWanted && 'Enforcement/ListExposures', {}, { list: 'exposures', ...REFRESH });
+export const useExposures = (isWanted = true) =>
+  useQuery(isWanted && 'Enforcement/ListExposures', {}, { list: 'exposures', ...REFRESH });
 
 /** Returns the number of open exposures for the side bar. */
 export const useExposureCount = me => useExposures(hasRole(me, 'operator', 'auditor')).response?.exposures.length ?? 0;
@@ -44,17 +58,28 @@ export const useExposureCount = me => useExposures(hasRole(me, 'operator', 'audi
 export function exposureAlarms({ response, error }) {
   if (error) return [`Exposures could not be listed, so access may be open: ${plain(error.message)}`];
   const n = response?.exposures.length ?? 0;
-  return n === 0 ? [] : [`${count(n, 'exposure is', 'exposures are')} open: access may be usable without a grant. See the Exposures page.`];
+  return n === 0
+    ? []
+    : [
+        `${count(n, 'exposure is', 'exposures are')} open: access may be usable without a grant. See the Exposures page.`,
+      ];
 }
 
 export function Exposures() {
-  const { response, error } = useExposures(), isOut = useValue(outage);
-  const exposures = [...response?.exposures ?? []].sort((a, b) => a.id - b.id);
+  const { response, error } = useExposures(),
+    isOut = useValue(outage);
+  const exposures = [...(response?.exposures ?? [])].sort((a, b) => a.id - b.id);
   return html`
     <${PageHead} title="Exposures" lead="Access that may still be usable although no grant allows it." />
     ${error ? html`<${Failure} error=${error} />` : !response && html`<${Loading} />`}
-    ${response && !error && !isOut && exposures.length === 0 && html`
-      <${Empty} icon="check" title="No exposure is open">The cluster has no record of access that outlasts its grant.<//>`}
+    ${
+      response &&
+      !error &&
+      !isOut &&
+      exposures.length === 0 &&
+      html`
+      <${Empty} icon="check" title="No exposure is open">The cluster has no record of access that outlasts its grant.<//>`
+    }
     <${ExposureList} exposures=${exposures} />
     ${response?.next_page_token && html`<p class="soft">This list is incomplete. <code>lapse exposures</code> prints all exposures.</p>`}
     ${response && html`<${Resolutions} />`}`;
@@ -63,8 +88,11 @@ export function Exposures() {
 /** Shows complete exposures, or the summaries that a barrier has. */
 export function ExposureList({ exposures }) {
   const [first, more] = useFirst(exposures, 'exposure');
-  return exposures.length > 0 && html`
-    <ul class="cards exposures">${first.map(exposure => html`<${Exposure} key=${exposure.id} exposure=${exposure} />`)}</ul>${more}`;
+  return (
+    exposures.length > 0 &&
+    html`
+    <ul class="cards exposures">${first.map(exposure => html`<${Exposure} key=${exposure.id} exposure=${exposure} />`)}</ul>${more}`
+  );
 }
 
 const nameOf = exposure => shown(exposure.point ?? exposure.principal);
@@ -72,26 +100,42 @@ const nameOf = exposure => shown(exposure.point ?? exposure.principal);
 function subjectsOf({ session, grants = [], widened }) {
   if (session?.subject) return person(session.subject);
   if (widened) return 'any user of these resources';
-  const subjects = [...new Set(grants.map(grant => grant.subject))], omitted = subjects.length - SUBJECTS_SHOWN;
+  const subjects = [...new Set(grants.map(grant => grant.subject))],
+    omitted = subjects.length - SUBJECTS_SHOWN;
   return subjects.length > 0 && [people(subjects.slice(0, SUBJECTS_SHOWN)), omitted > 0 && ` and ${omitted} more`];
 }
 
 function evidenceFor({ kind, session, revision }) {
-  if (session?.abandoned || kind === 'EXPOSURE_RESTORE' || kind === 'EXPOSURE_MERGED') return 'No enforcement point can resolve this exposure.';
+  if (session?.abandoned || kind === 'EXPOSURE_RESTORE' || kind === 'EXPOSURE_MERGED')
+    return 'No enforcement point can resolve this exposure.';
   const isRegistered = !revision || kind === 'EXPOSURE_UNCONFIRMED';
-  return isRegistered ? 'The enforcement point resolves this exposure when it has verified the termination.'
+  return isRegistered
+    ? 'The enforcement point resolves this exposure when it has verified the termination.'
     : 'Restart the enforcement point at the same location, so that it can verify the termination.';
 }
 
 function Exposure({ exposure }) {
-  const { id, kind, session, grants = [] } = exposure, me = useValue(info);
+  const { id, kind, session, grants = [] } = exposure,
+    me = useValue(info);
   const facts = [
     ['Since', moment(exposure.since_ms)],
     ['Resources', shown(session?.resource ?? exposure.scope)],
     ['Subjects', subjectsOf(exposure)],
     ['Session', session?.description && shown(session.description)],
-    ['Grants', grants.length === 1 ? html`<a href=${link('request', grants[0].grant_id)}>${grants[0].grant_id}</a>` : grants.length > 0 && grants.length],
-    ['Locations', exposure.locations && exposure.locations.trim().split('\n').map(line => html`<p>${shown(line)}</p>`)],
+    [
+      'Grants',
+      grants.length === 1
+        ? html`<a href=${link('request', grants[0].grant_id)}>${grants[0].grant_id}</a>`
+        : grants.length > 0 && grants.length,
+    ],
+    [
+      'Locations',
+      exposure.locations &&
+        exposure.locations
+          .trim()
+          .split('\n')
+          .map(line => html`<p>${shown(line)}</p>`),
+    ],
     ['Attested automatically', kind !== 'EXPOSURE_CHECK_ONLY' && exposure.attest_ms && moment(exposure.attest_ms)],
   ];
   return html`
@@ -101,10 +145,13 @@ function Exposure({ exposure }) {
       </div>
       <p class="why">${shown(exposure.reason)}</p>
       <${Facts} of=${facts} />
-      ${kind !== 'EXPOSURE_CHECK_ONLY' && html`
+      ${
+        kind !== 'EXPOSURE_CHECK_ONLY' &&
+        html`
         <p class="remedy">${evidenceFor(exposure)} After checking at the resource that the access has ended, an operator can attest it:</p>
         <${Command} text=${`lapse exposures resolve ${id} --reason TEXT`} />
-        ${hasRole(me, 'operator') && html`<${Attestation} id=${id} />`}`}
+        ${hasRole(me, 'operator') && html`<${Attestation} id=${id} />`}`
+      }
     </li>`;
 }
 
@@ -125,12 +172,15 @@ function Attestation({ id }) {
 function Resolutions() {
   const { response, error } = useQuery('Audit/Query', LATEST_RESOLUTIONS, REFRESH);
   const events = (response?.records ?? []).map(record => record.readable);
-  return (error || events.length > 0) && html`
+  return (
+    (error || events.length > 0) &&
+    html`
     <section>
       <h2>Latest resolutions</h2>
       <${Failure} error=${error} />
       <ul class="rows">${events.map(event => html`<${Resolution} key=${event.revision} ...${event} />`)}</ul>
-    </section>`;
+    </section>`
+  );
 }
 
 /** Only a verified termination is green. An attestation is a statement, and names its author. */

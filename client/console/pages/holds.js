@@ -14,7 +14,11 @@ const CHANGES = { after: ['EVENT_HOLD_OPENED', 'EVENT_HOLD_ENDED'], eachMs: 5000
 
 /** Returns the number of holds for the side bar. It is 0 unless the user is an operator. */
 export function useHoldCount(me) {
-  const { response } = useQuery(hasRole(me, 'operator') && 'Lifecycle/ListHolds', {}, { list: 'holds', after: CHANGES.after });
+  const { response } = useQuery(
+    hasRole(me, 'operator') && 'Lifecycle/ListHolds',
+    {},
+    { list: 'holds', after: CHANGES.after },
+  );
   return response?.holds?.length ?? 0;
 }
 
@@ -29,7 +33,11 @@ export function Holds() {
 
 function Hold({ hold }) {
   const [reason, setReason] = useState('');
-  const { response, error } = useQuery('Lifecycle/ListHeld', { prefix: `${hold.name} ` }, { list: 'people', ...CHANGES });
+  const { response, error } = useQuery(
+    'Lifecycle/ListHeld',
+    { prefix: `${hold.name} ` },
+    { list: 'people', ...CHANGES },
+  );
   const [first, more] = useFirst(response?.people ?? [], 'name');
   const confirm = useAction(async () => {
     const { barrier } = await change('Lifecycle/Confirm', { name: hold.name, people: hold.people, reason });
@@ -43,11 +51,13 @@ function Hold({ hold }) {
   return html`
     <h3><b>${shown(hold.name)}</b> <span class="soft">would affect ${hold.people === 1 ? '1 user' : `${hold.people} users`}</span></h3>
     <p>On hold since ${moment(hold.opened_ms)}: ${shown(hold.reason)}. These users keep their access until you decide. If the change is a mistake, correct its cause.</p>
-    <ul class="rows">${first.map(each => html`
+    <ul class="rows">${first.map(
+      each => html`
       <li key=${each.name}>
         <span class="row-main"><b>${person(each.person)}</b> <span class="soft">${shown(each.reason)}</span></span>
         ${each.grant_id && html`<a href=${link('request', each.grant_id)}>${shown(each.resource)}</a> <span class="soft">${count(each.grants, 'grant')}</span>`}
-      </li>`)}</ul>${more}
+      </li>`,
+    )}</ul>${more}
     <form class="decision" onSubmit=${event => event.preventDefault()}>
       <${Field} label="Reason" value=${reason} onValue=${setReason} />
       <${Button} busy=${dismiss.busy} onClick=${dismiss.run}>Dismiss<//>

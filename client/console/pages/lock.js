@@ -10,18 +10,32 @@ import { moment } from './time.js';
 import { Button, Choice, Dialog, Failure, Field, Loading, notify, useAction, useFirst, useStableSlots } from './ui.js';
 
 const HOUR = 3600_000;
-const TIMES = [[0, 'Lifted'], [HOUR, 'In 1 h'], [8 * HOUR, 'In 8 h'], [24 * HOUR, 'In a day']];
+const TIMES = [
+  [0, 'Lifted'],
+  [HOUR, 'In 1 h'],
+  [8 * HOUR, 'In 8 h'],
+  [24 * HOUR, 'In a day'],
+];
 const KINDS = {
   LOCK_SUBJECT: {
-    name: 'A user', label: 'User', example: 'user:dev1', of: subject => ({ filter: { subject } }),
+    name: 'A user',
+    label: 'User',
+    example: 'user:dev1',
+    of: subject => ({ filter: { subject } }),
     effect: 'All access of this user is denied, regardless of grants.',
   },
   LOCK_RESOURCE: {
-    name: 'A resource', label: 'Resource', example: 'db/prod/*', of: resource => ({ filter: { resource } }),
+    name: 'A resource',
+    label: 'Resource',
+    example: 'db/prod/*',
+    of: resource => ({ filter: { resource } }),
     effect: 'All access to this resource is denied.',
   },
   LOCK_POINT: {
-    name: 'An enforcement point', label: 'Enforcement point', example: 'edge-eu-1', of: point => ({ point }),
+    name: 'An enforcement point',
+    label: 'Enforcement point',
+    example: 'edge-eu-1',
+    of: point => ({ point }),
     effect: 'The enforcement point denies all access. Restart it after the lock is lifted.',
   },
 };
@@ -30,7 +44,9 @@ const KIND_NAMES = Object.entries(KINDS).map(([kind, { name }]) => [kind, name])
 
 export function Lock() {
   const [kind, setKind] = useState('LOCK_SUBJECT');
-  const [target, setTarget] = useState(''), [reason, setReason] = useState(''), [forMs, setFor] = useState(0);
+  const [target, setTarget] = useState(''),
+    [reason, setReason] = useState(''),
+    [forMs, setFor] = useState(0);
   const named = useTarget(kind, target);
   const { label, example, effect, of } = KINDS[kind];
   const { run, busy, error } = useAction(async () => {
@@ -56,7 +72,11 @@ export function Lock() {
 // ---- Active locks
 
 function Locks() {
-  const { response, error } = useQuery('Locks/List', {}, { list: 'locks', after: ['EVENT_LOCKED', 'EVENT_UNLOCKED', 'EVENT_OFFBOARDED'] });
+  const { response, error } = useQuery(
+    'Locks/List',
+    {},
+    { list: 'locks', after: ['EVENT_LOCKED', 'EVENT_UNLOCKED', 'EVENT_OFFBOARDED'] },
+  );
   const locks = (response?.locks ?? []).map(lock => ({ ...lock, id: lock.name }));
   const [first, more] = useFirst(locks, 'lock');
   const slots = useStableSlots(response && locks, '', first);
@@ -64,8 +84,11 @@ function Locks() {
   return html`
     <section>
       <h2>Active locks</h2>
-      ${slots.length > 0 && html`
-        <ul class="rows">${slots.map(({ id, item, isGone }) => html`<${LockRow} key=${id} lock=${item} isOver=${isGone} />`)}</ul>${more}`}
+      ${
+        slots.length > 0 &&
+        html`
+        <ul class="rows">${slots.map(({ id, item, isGone }) => html`<${LockRow} key=${id} lock=${item} isOver=${isGone} />`)}</ul>${more}`
+      }
       ${locks.length === 0 && html`<p class="soft">None.</p>`}
     </section>`;
 }
@@ -103,8 +126,10 @@ function Lift({ lock, onClose }) {
 // ---- Offboarding
 
 export function Offboard() {
-  const [subject, setSubject] = useState(''), [reason, setReason] = useState('');
-  const named = useTarget('LOCK_SUBJECT', subject), { found } = named;
+  const [subject, setSubject] = useState(''),
+    [reason, setReason] = useState('');
+  const named = useTarget('LOCK_SUBJECT', subject),
+    { found } = named;
   const { run, busy, error } = useAction(async () => {
     await named.confirm();
     const { barrier } = await change('Locks/Offboard', { subject: subject.trim(), reason });

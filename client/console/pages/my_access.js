@@ -11,8 +11,23 @@ import { hasRole, info } from './session.js';
 import { deciders, people, person, shown } from './text.js';
 import { ago, duration, moment, now } from './time.js';
 import {
-  Badge, Button, Choice, Countdown, Dialog, Empty, Failure, Field, Icon, Loading, PageHead, Reason, Resource, STATES, notify,
-  useAction, useFirst,
+  Badge,
+  Button,
+  Choice,
+  Countdown,
+  Dialog,
+  Empty,
+  Failure,
+  Field,
+  Icon,
+  Loading,
+  PageHead,
+  Reason,
+  Resource,
+  STATES,
+  notify,
+  useAction,
+  useFirst,
 } from './ui.js';
 
 const RECENT = 8;
@@ -21,8 +36,11 @@ const isLive = grant => grant.state === 'ACTIVE' || grant.state === 'APPROVED';
 
 /** Merges each grant with its extensions. Returns [{grant: the last grant, extension: the pending request for an extension}]. */
 function accessesOf(grants) {
-  const live = grants.filter(isLive), extended = new Set(live.map(grant => grant.extends));
-  const extensions = new Map(grants.filter(grant => grant.extends && grant.state === 'PENDING').map(grant => [grant.extends, grant]));
+  const live = grants.filter(isLive),
+    extended = new Set(live.map(grant => grant.extends));
+  const extensions = new Map(
+    grants.filter(grant => grant.extends && grant.state === 'PENDING').map(grant => [grant.extends, grant]),
+  );
   return live.filter(grant => !extended.has(grant.id)).map(grant => ({ grant, extension: extensions.get(grant.id) }));
 }
 
@@ -40,7 +58,11 @@ export function MyAccess() {
 
 /** Returns the ended grants, newest first. The cluster lists them for an hour; older ones come from the user's own audit records. */
 function useEnded(grants) {
-  const { response } = useQuery('Audit/Query', { filter: { subject: info.get().name, types: ENDS }, descending: true, page_size: RECENT });
+  const { response } = useQuery('Audit/Query', {
+    filter: { subject: info.get().name, types: ENDS },
+    descending: true,
+    page_size: RECENT,
+  });
   const listed = grants.filter(grant => !isLive(grant) && grant.state !== 'PENDING');
   const recorded = (response?.records ?? []).map(record => record.readable.grant);
   const isListed = new Set(listed.map(grant => grant.id));
@@ -53,20 +75,34 @@ function Overview({ grants }) {
   const extensions = new Set(accesses.map(access => access.extension));
   const waiting = grants.filter(grant => grant.state === 'PENDING' && !extensions.has(grant));
   const ended = useEnded(grants);
-  const [firstAccesses, moreAccesses] = useFirst(accesses, 'grant'), [firstWaiting, moreWaiting] = useFirst(waiting, 'request');
+  const [firstAccesses, moreAccesses] = useFirst(accesses, 'grant'),
+    [firstWaiting, moreWaiting] = useFirst(waiting, 'request');
   return html`
-    ${accesses.length === 0 && waiting.length === 0 && html`
+    ${
+      accesses.length === 0 &&
+      waiting.length === 0 &&
+      html`
       <${Empty} icon="access" title="You have no access at the moment">
         You have no active grants or pending requests. Request access when you need it.
-      <//>`}
-    ${accesses.length > 0 && html`
+      <//>`
+    }
+    ${
+      accesses.length > 0 &&
+      html`
       <section class="first"><h2 class="visually-hidden">Current access</h2>
-        <ul class="cards">${firstAccesses.map(access => html`<${Access} key=${access.grant.id} ...${access} />`)}</ul>${moreAccesses}</section>`}
-    ${waiting.length > 0 && html`
+        <ul class="cards">${firstAccesses.map(access => html`<${Access} key=${access.grant.id} ...${access} />`)}</ul>${moreAccesses}</section>`
+    }
+    ${
+      waiting.length > 0 &&
+      html`
       <section><h2>Waiting for approval</h2>
-        <ul class="cards">${firstWaiting.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} />`)}</ul>${moreWaiting}</section>`}
-    ${ended.length > 0 && html`
-      <section><h2>Recently ended</h2><ul class="rows">${ended.map(grant => html`<${Ended} key=${grant.id} grant=${grant} />`)}</ul></section>`}`;
+        <ul class="cards">${firstWaiting.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} />`)}</ul>${moreWaiting}</section>`
+    }
+    ${
+      ended.length > 0 &&
+      html`
+      <section><h2>Recently ended</h2><ul class="rows">${ended.map(grant => html`<${Ended} key=${grant.id} grant=${grant} />`)}</ul></section>`
+    }`;
 }
 
 // ---- Current access
@@ -79,16 +115,18 @@ function Access({ grant, extension }) {
     <li class="card">
       <div class="access-head">
         <h3><${Resource} grant=${grant} /></h3>
-        ${hasStarted
-    ? html`<${Countdown} until=${grant.deadline_ms} />`
-    : html`<span class="soft">from ${moment(grant.not_before_ms)}</span>`}
+        ${
+          hasStarted
+            ? html`<${Countdown} until=${grant.deadline_ms} />`
+            : html`<span class="soft">from ${moment(grant.not_before_ms)}</span>`
+        }
       </div>
       ${hasStarted && html`<${TimeBar} grant=${grant} />`}
       <${Reason} grant=${grant} />
       <div class="buttons">
         ${hasStarted && html`<${Button} onClick=${() => setOpen(() => Connect)}>Connect<//>`}
         ${mayExtend && html`<${Button} onClick=${() => setOpen(() => Extend)}>Extend<//>`}
-        <${Button} kind="quiet" onClick=${() => setOpen(() => Finish)}>${hasStarted ? 'I\'m done' : 'Withdraw'}<//>
+        <${Button} kind="quiet" onClick=${() => setOpen(() => Finish)}>${hasStarted ? "I'm done" : 'Withdraw'}<//>
         ${extension && html`<span class="soft">${duration(extension.duration_ms)} extension is waiting for approval</span>`}
       </div>
       ${Open && html`<${Open} grant=${grant} onClose=${() => setOpen(null)} />`}
@@ -101,7 +139,12 @@ function TimeBar({ grant }) {
   return html`<progress max=${total} value=${Math.max(0, grant.deadline_ms - now())} aria-hidden="true" />`;
 }
 
-const MORE = [[15, '15 min'], [30, '30 min'], [60, '1 h'], [120, '2 h']].map(([minutes, text]) => [minutes * 60_000, text]);
+const MORE = [
+  [15, '15 min'],
+  [30, '30 min'],
+  [60, '1 h'],
+  [120, '2 h'],
+].map(([minutes, text]) => [minutes * 60_000, text]);
 
 function Extend({ grant, onClose }) {
   const [duration_ms, setDuration] = useState(MORE[1][0]);
@@ -136,13 +179,15 @@ function Finish({ grant, onClose }) {
   });
   return html`
     <${Dialog} title=${hasStarted ? 'Are you done?' : 'Withdraw this request?'} onClose=${onClose}>
-      <p>${hasStarted
-    ? html`Your access to ${shown(grant.resource)} will end now, and your open sessions there will be terminated.`
-    : html`You will not get access to ${shown(grant.resource)}.`}</p>
+      <p>${
+        hasStarted
+          ? html`Your access to ${shown(grant.resource)} will end now, and your open sessions there will be terminated.`
+          : html`You will not get access to ${shown(grant.resource)}.`
+      }</p>
       <${Failure} error=${error} />
       <div class="buttons end">
         <${Button} onClick=${onClose}>Keep it<//>
-        <${Button} kind="primary" busy=${busy} onClick=${run}>${hasStarted ? 'I\'m done' : 'Withdraw'}<//>
+        <${Button} kind="primary" busy=${busy} onClick=${run}>${hasStarted ? "I'm done" : 'Withdraw'}<//>
       </div>
     <//>`;
 }
@@ -171,8 +216,11 @@ export const Steps = ({ grant }) => html`
         <span class="step-mark" aria-hidden="true">${missing === 0 && html`<${Icon} name="check" />`}</span>
         <span>${missing === 0 ? html`${approvers} approved` : html`Needs ${deciders(missing, step.approvers)}`}</span>
       </li>`;
-  })}${awaitsLogin(grant) && html`
-      <li><span class="step-mark" aria-hidden="true"></span><span>Starts when ${person(grant.subject)} logs in for the first time</span></li>`}</ol>`;
+  })}${
+    awaitsLogin(grant) &&
+    html`
+      <li><span class="step-mark" aria-hidden="true"></span><span>Starts when ${person(grant.subject)} logs in for the first time</span></li>`
+  }</ol>`;
 
 function Ended({ grant }) {
   const again = { resource: grant.resource, actions: grant.actions.join(','), justification: grant.justification };

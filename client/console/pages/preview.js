@@ -7,7 +7,8 @@ import { CallError } from './session.js';
 import { count, list, person, plain, shown } from './text.js';
 import { moment } from './time.js';
 
-const TYPED_MS = 250, SHOWN = 6;
+const TYPED_MS = 250,
+  SHOWN = 6;
 
 /** Lists the connections that will be terminated. `point` is set for a lock on an enforcement point, which may be configured to keep them. */
 export function Sessions({ sessions, point }) {
@@ -42,22 +43,35 @@ function usePaused(value) {
  * appear to succeed, so `confirm` throws for an unknown name unless the user has confirmed it (`isMeant`).
  */
 export function useTarget(kind, typed) {
-  const name = typed.trim(), paused = usePaused(name);
+  const name = typed.trim(),
+    paused = usePaused(name);
   const found = useQuery(paused && 'Cluster/Find', { kind, name: paused }).response;
   const [meant, setMeant] = useState(null);
   // Look the name up again, because the form may have been submitted before the lookup completed.
   const confirm = async () => {
     const { known } = await call('Cluster/Find', { kind, name });
-    if (!known && meant !== name) throw new CallError('not_found', `nothing was changed: "${name}" was not found. If the name is correct, confirm it above`);
+    if (!known && meant !== name)
+      throw new CallError(
+        'not_found',
+        `nothing was changed: "${name}" was not found. If the name is correct, confirm it above`,
+      );
   };
   return { found, confirm, isMeant: meant === name, onMeant: event => setMeant(event.target.checked ? name : null) };
 }
 
 /** `target` is the result of useTarget. `filter` selects the affected grants, or `point` selects all sessions of an enforcement point. */
 export function Preview({ target, filter, point, children }) {
-  const { found } = target, isKnown = found?.known;
-  const { response: grants } = useQuery(isKnown && filter && 'Grants/List', { filter: { ...filter, states: ['ACTIVE'] }, page_size: 1000 });
-  const { response: sessions } = useQuery(isKnown && 'Enforcement/ListSessions', { filter, point }, { list: 'sessions' });
+  const { found } = target,
+    isKnown = found?.known;
+  const { response: grants } = useQuery(isKnown && filter && 'Grants/List', {
+    filter: { ...filter, states: ['ACTIVE'] },
+    page_size: 1000,
+  });
+  const { response: sessions } = useQuery(
+    isKnown && 'Enforcement/ListSessions',
+    { filter, point },
+    { list: 'sessions' },
+  );
   if (found && !found.known) return html`<${Unknown} ...${target} />`;
   if (!isKnown || (filter && !grants) || !sessions) return null;
   return html`
@@ -73,7 +87,10 @@ export function Preview({ target, filter, point, children }) {
 function AgentGrants({ name }) {
   const { response } = useQuery('Grants/List', { filter: { responsible: name, states: ['APPROVED', 'ACTIVE'] } });
   const n = response?.grants?.length ?? 0;
-  return n > 0 && html`<p><b>${count(n, 'grant')}${response.next_page_token && ' and more'} of their AI agents will be revoked.</b></p>`;
+  return (
+    n > 0 &&
+    html`<p><b>${count(n, 'grant')}${response.next_page_token && ' and more'} of their AI agents will be revoked.</b></p>`
+  );
 }
 
 const ActiveGrants = ({ grants = [], next_page_token: more }) => html`

@@ -10,7 +10,9 @@ import { count, list, person, plain, shown } from './text.js';
 import { ago, duration, moment, now } from './time.js';
 import { Badge, Command, Empty, Failure, Loading, PageHead } from './ui.js';
 
-const HOUR = 3600_000, HOURS = 24, STALE_MS = 2 * HOUR; // A probe reports every hour.
+const HOUR = 3600_000,
+  HOURS = 24,
+  STALE_MS = 2 * HOUR; // A probe reports every hour.
 const LAST_DAY = { filter: { types: [52], from_ms: -HOURS * HOUR } }; // lapse.v1.EVENT_PROBE_RESULT
 const LABELS = { open: 'failed', unknown: 'inconclusive', fine: 'passed', untested: 'not tested' };
 
@@ -43,20 +45,27 @@ function verdictOf(reports) {
 }
 
 /** Returns {response, error} for the probe results of the last day. */
-export const useProbeResults = () => useQuery('Audit/Query', LAST_DAY, { list: 'records', after: ['EVENT_PROBE_RESULT'], eachMs: HOUR / 12 });
+export const useProbeResults = () =>
+  useQuery('Audit/Query', LAST_DAY, { list: 'records', after: ['EVENT_PROBE_RESULT'], eachMs: HOUR / 12 });
 
 /** Returns the warnings for the result of useProbeResults. An inconclusive test counts only until the next report. */
 export function probeAlarms({ response, error }) {
   if (error) return [`Probe results could not be read, so a probe may be failing: ${plain(error.message)}`];
   if (response?.next_page_token) return ['There are too many probe results to read here, so a probe may be failing.'];
-  const isFailing = ({ reports }) => reports.some(isOpen) || reports[0].unknown > 0 || now() - reports[0].time_ms > STALE_MS;
+  const isFailing = ({ reports }) =>
+    reports.some(isOpen) || reports[0].unknown > 0 || now() - reports[0].time_ms > STALE_MS;
   const n = groupByTarget(response?.records ?? []).filter(isFailing).length;
-  return n === 0 ? [] : [`${count(n, 'probe has', 'probes have')} failed, been inconclusive or stopped reporting. See the Probes page.`];
+  return n === 0
+    ? []
+    : [`${count(n, 'probe has', 'probes have')} failed, been inconclusive or stopped reporting. See the Probes page.`];
 }
 
 export function Probes() {
   const { response, error } = useProbeResults();
-  const probes = groupByTarget(response?.records ?? []).map(probeTarget => ({ ...probeTarget, verdict: verdictOf(probeTarget.reports) }));
+  const probes = groupByTarget(response?.records ?? []).map(probeTarget => ({
+    ...probeTarget,
+    verdict: verdictOf(probeTarget.reports),
+  }));
   probes.sort((a, b) => a.verdict[0] - b.verdict[0] || (a.id < b.id ? -1 : 1));
   return html`
     <${PageHead} title="Probes" lead="Probes test from outside that access ends when its grant ends. These are the results of the last 24 hours." />
@@ -73,10 +82,15 @@ const Untested = () => html`
 
 function ProbeTarget({ prober, reports, verdict: [, tone, words] }) {
   const [{ target, resource }] = reports;
-  const closedMs = longest(reports, 'revoked_ms_max', 'expired_ms_max'), unknown = sum(reports, 'unknown');
+  const closedMs = longest(reports, 'revoked_ms_max', 'expired_ms_max'),
+    unknown = sum(reports, 'unknown');
   const fault = reports.find(report => report.finding);
   const closed = reports.some(isOpen) ? 'otherwise access ended' : 'access ended';
-  const facts = [`Tested ${count(sum(reports, 'rounds'), 'time')}`, closedMs > 0 && `${closed} within ${duration(closedMs)}`, unknown > 0 && `${unknown} inconclusive`];
+  const facts = [
+    `Tested ${count(sum(reports, 'rounds'), 'time')}`,
+    closedMs > 0 && `${closed} within ${duration(closedMs)}`,
+    unknown > 0 && `${unknown} inconclusive`,
+  ];
   return html`
     <li class="card">
       <div class="access-head"><div><h3>${shown(target)}</h3><span class="soft">${shown(resource)}</span></div><${Badge} tone=${tone}>${words}<//></div>
@@ -95,7 +109,9 @@ function Day({ reports }) {
     return ['open', 'unknown', 'fine'].find(state => states.includes(state)) ?? 'untested';
   });
   const hoursOf = state => hours.filter(each => each === state).length;
-  const summary = Object.keys(LABELS).filter(hoursOf).map(state => `${LABELS[state]} in ${count(hoursOf(state), 'hour')}`);
+  const summary = Object.keys(LABELS)
+    .filter(hoursOf)
+    .map(state => `${LABELS[state]} in ${count(hoursOf(state), 'hour')}`);
   return html`
     <div class="day" role="img" aria-label=${`The last 24 hours: ${list(summary)}`}>
       ${hours.map((state, i) => html`<span class=${state} title=${`${moment(endMs - (HOURS - i) * HOUR)}: ${plain(LABELS[state])}`} />`)}

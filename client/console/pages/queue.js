@@ -13,7 +13,21 @@ import { info } from './session.js';
 import { count, person, plain, prose, shown } from './text.js';
 import { duration } from './time.js';
 import {
-  Badge, Button, Choice, Dialog, Empty, Failure, Field, Loading, LongList, PageHead, Search, matcher, notify, useAction, useStableSlots,
+  Badge,
+  Button,
+  Choice,
+  Dialog,
+  Empty,
+  Failure,
+  Field,
+  Loading,
+  LongList,
+  PageHead,
+  Search,
+  matcher,
+  notify,
+  useAction,
+  useStableSlots,
 } from './ui.js';
 import { unusualOf } from './unusual.js';
 import { RequestDetails, Decided, Decision, ruleDescription, useWaiting } from './waiting.js';
@@ -29,19 +43,37 @@ const FILTERS = {
 
 /** Returns [{id, request, unusual, isRoutine, isReview}]. `request` is the grant or review. Routine requests allow batch approval. */
 function entriesOf(waiting, reviews, policies, me) {
-  const rules = rulesOf(policies ?? []), pendingCounts = new Map();
+  const rules = rulesOf(policies ?? []),
+    pendingCounts = new Map();
   for (const { requester } of waiting) pendingCounts.set(requester, (pendingCounts.get(requester) ?? 0) + 1);
   const requests = waiting.map(grant => {
     const unusual = unusualOf(grant, me, pendingCounts.get(grant.requester));
-    return { id: grant.id, request: grant, unusual, isRoutine: unusual.length === 0 && allowsBatchApproval(rules, grant) };
+    return {
+      id: grant.id,
+      request: grant,
+      unusual,
+      isRoutine: unusual.length === 0 && allowsBatchApproval(rules, grant),
+    };
   });
-  return [...requests, ...reviews.map(review => ({ id: `review ${review.name}`, request: review, unusual: [['Emergency']], isReview: true }))];
+  return [
+    ...requests,
+    ...reviews.map(review => ({
+      id: `review ${review.name}`,
+      request: review,
+      unusual: [['Emergency']],
+      isReview: true,
+    })),
+  ];
 }
 
 export function Queue() {
-  const me = useValue(info), { waiting, reviews, error } = useWaiting();
+  const me = useValue(info),
+    { waiting, reviews, error } = useWaiting();
   const policies = useQuery('Policies/List', {}, POLICIES).response?.policies;
-  const entries = useMemo(() => waiting && reviews && entriesOf(waiting, reviews, policies, me), [waiting, reviews, policies, me]);
+  const entries = useMemo(
+    () => waiting && reviews && entriesOf(waiting, reviews, policies, me),
+    [waiting, reviews, policies, me],
+  );
   // Changing the search or the filter sorts the list again.
   const [view, setView] = useState({ text: '', filter: 'all' });
   const found = useMemo(() => {
@@ -50,7 +82,10 @@ export function Queue() {
   }, [entries, view]);
   const slots = useStableSlots(found, view);
   const isEmpty = slots.length === 0 && !view.text && view.filter === 'all';
-  const lead = entries?.length > 0 ? `${count(entries.length, 'decision')} to make. The oldest comes first.` : 'No decisions are pending.';
+  const lead =
+    entries?.length > 0
+      ? `${count(entries.length, 'decision')} to make. The oldest comes first.`
+      : 'No decisions are pending.';
   return html`
     <${PageHead} title="Waiting for me" lead=${!isEmpty && lead} />
     <${Failure} error=${error} />
@@ -65,8 +100,10 @@ function useKeys(keys) {
   newest.current = keys;
   useLayoutEffect(() => {
     const onKey = event => {
-      if (event.ctrlKey || event.altKey || event.metaKey || event.isComposing || document.querySelector('dialog[open]')) return;
-      const isTyping = event.target.matches('input:not([type="checkbox"], [type="radio"])'), isChoosing = event.target.type === 'radio';
+      if (event.ctrlKey || event.altKey || event.metaKey || event.isComposing || document.querySelector('dialog[open]'))
+        return;
+      const isTyping = event.target.matches('input:not([type="checkbox"], [type="radio"])'),
+        isChoosing = event.target.type === 'radio';
       if (isTyping ? !['Escape', 'ArrowDown'].includes(event.key) : isChoosing && event.key.startsWith('Arrow')) return;
       if (!Object.hasOwn(newest.current, event.key)) return;
       event.preventDefault();
@@ -78,15 +115,20 @@ function useKeys(keys) {
 }
 
 function List({ entries, slots, policies, view, onView }) {
-  const root = useRef(), find = selector => root.current.querySelector(selector);
+  const root = useRef(),
+    find = selector => root.current.querySelector(selector);
   const [cursor, setCursor] = useState({}); // {view, at, isOpen}. On a narrow screen, the request covers the list while `isOpen`.
-  const [picks, setPicks] = useState(new Set()), [together, setTogether] = useState(null);
+  const [picks, setPicks] = useState(new Set()),
+    [together, setTogether] = useState(null);
   const { at = 0, isOpen = false } = cursor.view === view ? cursor : {};
   const current = slots[at];
-  const routine = slots.filter(slot => slot.item.isRoutine && !slot.isGone), picked = routine.filter(slot => picks.has(slot.id));
+  const routine = slots.filter(slot => slot.item.isRoutine && !slot.isGone),
+    picked = routine.filter(slot => picks.has(slot.id));
 
-  const moveTo = (to, opens = isOpen) => setCursor({ view, at: Math.max(0, Math.min(slots.length - 1, to)), isOpen: opens });
-  const pick = id => { // Toggles the selection, and returns whether the row is now selected.
+  const moveTo = (to, opens = isOpen) =>
+    setCursor({ view, at: Math.max(0, Math.min(slots.length - 1, to)), isOpen: opens });
+  const pick = id => {
+    // Toggles the selection, and returns whether the row is now selected.
     const next = new Set(picked.map(slot => slot.id));
     if (!next.delete(id) && next.size < TOGETHER) next.add(id);
     setPicks(next);
@@ -95,41 +137,73 @@ function List({ entries, slots, policies, view, onView }) {
   const pickAll = () => setPicks(new Set(picked.length > 0 ? [] : routine.slice(0, TOGETHER).map(slot => slot.id)));
   const decidePicked = () => picked.length > 0 && setTogether(picked.map(slot => slot.item.request));
   const leadTo = key => () => setCursor({ view, at, isOpen: true, key });
-  const down = isTyping => moveTo(isTyping ? at : at + 1), up = () => moveTo(at - 1);
+  const down = isTyping => moveTo(isTyping ? at : at + 1),
+    up = () => moveTo(at - 1);
   useKeys({
-    j: down, ArrowDown: down, k: up, ArrowUp: up, Home: () => moveTo(0), End: () => moveTo(Infinity), Escape: () => moveTo(at, false),
-    a: leadTo('a'), d: leadTo('d'), c: leadTo('c'), x: () => current && pick(current.id), '*': pickAll, t: decidePicked,
-    r: () => onView({}), '/': () => find('[type="search"]').focus(),
+    j: down,
+    ArrowDown: down,
+    k: up,
+    ArrowUp: up,
+    Home: () => moveTo(0),
+    End: () => moveTo(Infinity),
+    Escape: () => moveTo(at, false),
+    a: leadTo('a'),
+    d: leadTo('d'),
+    c: leadTo('c'),
+    x: () => current && pick(current.id),
+    '*': pickAll,
+    t: decidePicked,
+    r: () => onView({}),
+    '/': () => find('[type="search"]').focus(),
   });
   useLayoutEffect(() => {
     if (cursor.view !== view) return;
     find('[aria-current]')?.scrollIntoView({ block: 'nearest' });
     find(cursor.key ? `[data-key="${cursor.key}"]` : '[aria-current] .line')?.focus({ preventScroll: !cursor.key });
   }, [cursor]);
-  useLayoutEffect(() => { // Move the focus, because the request's buttons are now disabled and would lose it.
+  useLayoutEffect(() => {
+    // Move the focus, because the request's buttons are now disabled and would lose it.
     if (current?.isGone && find('.request').contains(document.activeElement)) moveTo(at, false);
   }, [current?.isGone]);
 
   const left = slots.filter(slot => !slot.isGone).length;
   // Requests that arrive after the list was sorted are appended at the end.
-  const sorted = useMemo(() => slots.length, [view]), late = slots.slice(sorted).filter(slot => !slot.isGone).length;
-  const filters = Object.entries(FILTERS).map(([name, [text, test]]) => [name, `${text} ${entries.filter(test).length.toLocaleString('en')}`]);
+  const sorted = useMemo(() => slots.length, [view]),
+    late = slots.slice(sorted).filter(slot => !slot.isGone).length;
+  const filters = Object.entries(FILTERS).map(([name, [text, test]]) => [
+    name,
+    `${text} ${entries.filter(test).length.toLocaleString('en')}`,
+  ]);
   const acts = useRef();
-  acts.current = { open: id => moveTo(slots.findIndex(slot => slot.id === id), true), pick };
-  const row = (slot, i) => html`<${Row} ...${slot} isCurrent=${i === at} isPicked=${picks.has(slot.id)} acts=${acts} />`;
+  acts.current = {
+    open: id =>
+      moveTo(
+        slots.findIndex(slot => slot.id === id),
+        true,
+      ),
+    pick,
+  };
+  const row = (slot, i) =>
+    html`<${Row} ...${slot} isCurrent=${i === at} isPicked=${picks.has(slot.id)} acts=${acts} />`;
   return html`
     <div class="queue" ref=${root}>
       <div>
         <${Search} text=${view.text} onText=${text => onView({ text })} status=${count(left, 'decision')} />
         <${Choice} label="Show" options=${filters} isChosen=${name => name === view.filter} onValue=${filter => onView({ filter })} />
         <div class="queue-bar">
-          ${routine.length === 0 ? html`<p class="soft small">Batch approval requires a rule that allows it</p>`
-    : html`<${Button} kind="quiet small" onClick=${pickAll}>${picked.length > 0 ? 'Select none' : 'Select routine'}<//>`}
+          ${
+            routine.length === 0
+              ? html`<p class="soft small">Batch approval requires a rule that allows it</p>`
+              : html`<${Button} kind="quiet small" onClick=${pickAll}>${picked.length > 0 ? 'Select none' : 'Select routine'}<//>`
+          }
           ${picked.length > 0 && html`<${Button} kind="primary small" onClick=${decidePicked}>Decide ${picked.length}<//>`}
           <${Button} kind="quiet small last" onClick=${() => onView({})}>${late > 0 ? `Sort again (${late.toLocaleString('en')} new)` : 'Sort again'}<//>
         </div>
-        ${slots.length > 0 ? html`<${LongList} items=${slots} label="Pending decisions" kept=${at} row=${row} />`
-    : html`<${Empty} icon="evidence" title="No matching requests">Try another search term or filter.<//>`}
+        ${
+          slots.length > 0
+            ? html`<${LongList} items=${slots} label="Pending decisions" kept=${at} row=${row} />`
+            : html`<${Empty} icon="evidence" title="No matching requests">Try another search term or filter.<//>`
+        }
       </div>
       <aside class=${isOpen ? 'open' : ''} aria-label="Selected request">
         ${current && html`<${Chosen} key=${current.id} ...${current} policies=${policies} onClose=${() => moveTo(at, false)} />`}
@@ -144,16 +218,27 @@ const Row = row => useMemo(() => drawRow(row), [row.item, row.isGone, row.isCurr
 
 const drawRow = ({ id, item: { request, unusual, isRoutine, isReview }, isGone, isCurrent, isPicked, acts }) => html`
   <div class="queue-row ${isGone ? 'gone' : unusual.length > 0 ? 'odd' : ''}" aria-current=${isCurrent ? 'true' : undefined}>
-    <label>${isRoutine && !isGone && html`
-      <input type="checkbox" checked=${isPicked} onChange=${({ target }) => { target.checked = acts.current.pick(id); }} tabindex=${isCurrent ? 0 : -1}
-        aria-label="Select ${plain(request.requester)}, ${plain(request.resource)}" />`}</label>
+    <label>${
+      isRoutine &&
+      !isGone &&
+      html`
+      <input type="checkbox" checked=${isPicked} onChange=${({ target }) => {
+        target.checked = acts.current.pick(id);
+      }} tabindex=${isCurrent ? 0 : -1}
+        aria-label="Select ${plain(request.requester)}, ${plain(request.resource)}" />`
+    }</label>
     <button type="button" class="line" tabindex=${isCurrent ? 0 : -1} onClick=${() => acts.current.open(id)}>
       <b>${person(request.requester)}</b>
       <span class="what">${shown(request.resource)} <span class="soft">${plain(request.actions?.join(', '))}</span></span>
       <span class="lasts">${!isReview && duration(request.duration_ms)}</span>
       <span class="reason">
-        ${isGone ? (isReview ? html`<${Badge}>Reviewed<//>` : html`<${Decided} id=${request.id} />`)
-    : unusual.length > 0 && html`<${Badge} tone="open">${unusual.map(([word]) => word).join(' · ')}<//>`}
+        ${
+          isGone
+            ? isReview
+              ? html`<${Badge}>Reviewed<//>`
+              : html`<${Decided} id=${request.id} />`
+            : unusual.length > 0 && html`<${Badge} tone="open">${unusual.map(([word]) => word).join(' · ')}<//>`
+        }
         ${' '}<span class="soft">${shown(request.justification)}</span>
       </span>
     </button>
@@ -162,14 +247,25 @@ const drawRow = ({ id, item: { request, unusual, isRoutine, isReview }, isGone, 
 const Chosen = ({ item: { request, unusual, isReview }, isGone, policies, onClose }) => html`
   <div class="card request">
     <${Button} kind="quiet small close" onClick=${onClose}>Back to the list<//>
-    ${isReview ? html`<${Review} review=${request} isOver=${isGone} />` : html`
+    ${
+      isReview
+        ? html`<${Review} review=${request} isOver=${isGone} />`
+        : html`
       <${RequestDetails} grant=${request} description=${ruleDescription(policies, request)} unusual=${unusual} isOver=${isGone} />
-      <${Decision} grant=${request} isOver=${isGone} />`}
+      <${Decision} grant=${request} isOver=${isGone} />`
+    }
   </div>`;
 
 const KEYS = [
-  [['j', 'k'], 'next, previous'], [['/'], 'search'], [['a', 'Enter'], 'approve'], [['d', 'Enter'], 'deny'], [['c'], 'comment'],
-  [['Esc'], 'back to the list'], [['x', '*'], 'select one, all'], [['t'], 'decide together'], [['r'], 'sort again'],
+  [['j', 'k'], 'next, previous'],
+  [['/'], 'search'],
+  [['a', 'Enter'], 'approve'],
+  [['d', 'Enter'], 'deny'],
+  [['c'], 'comment'],
+  [['Esc'], 'back to the list'],
+  [['x', '*'], 'select one, all'],
+  [['t'], 'decide together'],
+  [['r'], 'sort again'],
 ];
 
 const Keys = () => html`
@@ -180,12 +276,20 @@ function Together({ grants, onClose }) {
   const [comment, setComment] = useState('');
   const [outcomes, setOutcomes] = useState({}); // Maps a grant ID to {word} or {error}.
   const isOpen = useRef(true);
-  useLayoutEffect(() => () => { isOpen.current = false; }, []);
+  useLayoutEffect(
+    () => () => {
+      isOpen.current = false;
+    },
+    [],
+  );
   const { run, busy } = useAction(async ({ currentTarget }) => {
     const [method, word] = currentTarget.value === 'yes' ? ['Grants/Approve', 'Approved'] : ['Grants/Deny', 'Denied'];
     const all = { ...outcomes };
     for (const { id } of grants.filter(grant => !all[grant.id]?.word)) {
-      all[id] = await change(method, { grant_id: id, comment }).then(() => ({ word }), error => ({ error }));
+      all[id] = await change(method, { grant_id: id, comment }).then(
+        () => ({ word }),
+        error => ({ error }),
+      );
       setOutcomes({ ...all });
       if (!isOpen.current || (all[id].error && outage.get())) break;
     }
@@ -193,20 +297,28 @@ function Together({ grants, onClose }) {
     if (done > 0) notify(`${word} ${done} of ${count(grants.length, 'request')}`);
     if (done === grants.length && isOpen.current) onClose();
   });
-  const left = grants.filter(grant => !outcomes[grant.id]?.word).length, failed = grants.filter(grant => outcomes[grant.id]?.error);
+  const left = grants.filter(grant => !outcomes[grant.id]?.word).length,
+    failed = grants.filter(grant => outcomes[grant.id]?.error);
   return html`
     <${Dialog} title="Decide ${count(grants.length, 'request')} together" onClose=${onClose}>
-      <ul class="together" tabindex="0" aria-label="These requests">${grants.map(grant => html`
+      <ul class="together" tabindex="0" aria-label="These requests">${grants.map(
+        grant => html`
         <li key=${grant.id}>
           <b>${person(grant.requester)}</b> ${shown(grant.resource)}
           ${' '}<span class="soft">${plain(grant.actions.join(', '))}, ${duration(grant.duration_ms)}</span>
           ${' '}${outcomes[grant.id]?.word && html`<${Badge}>${outcomes[grant.id].word}<//>`}
           <p class="soft">${shown(grant.justification)}</p>
-        </li>`)}</ul>
+        </li>`,
+      )}</ul>
       <${Field} label="Comment" placeholder="Shown to each requester" value=${comment} onValue=${setComment} />
-      ${failed.length > 0 && html`
-        <ul class="failure" role="alert">${failed.map(grant => html`
-          <li key=${grant.id}><b>${shown(grant.resource)}:</b> ${prose(outcomes[grant.id].error.message)}</li>`)}</ul>`}
+      ${
+        failed.length > 0 &&
+        html`
+        <ul class="failure" role="alert">${failed.map(
+          grant => html`
+          <li key=${grant.id}><b>${shown(grant.resource)}:</b> ${prose(outcomes[grant.id].error.message)}</li>`,
+        )}</ul>`
+      }
       <div class="buttons end">
         <${Button} kind="quiet" onClick=${onClose}>${busy ? 'Stop' : 'Close'}<//>
         <${Button} value="no" busy=${busy} onClick=${run}>Deny ${left}<//>

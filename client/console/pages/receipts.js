@@ -26,12 +26,14 @@ const LEVELS = {
 
 /** Polls the barrier until its outcome is ENFORCED. Any other outcome can change when an exposure is resolved. */
 function useBarrier(query) {
-  const [view, setView] = useState({}), isOut = Boolean(useValue(outage));
+  const [view, setView] = useState({}),
+    isOut = Boolean(useValue(outage));
   useEffect(() => {
     const abort = new AbortController();
     const follow = async () => {
       while (!abort.signal.aborted) {
-        const response = await call('Enforcement/GetBarrier', query, abort), { barrier } = response;
+        const response = await call('Enforcement/GetBarrier', query, abort),
+          { barrier } = response;
         setView({ response });
         if (!barrier || barrier.untracked || barrier.outcome === 'OUTCOME_ENFORCED') return;
         await pause(barrier.done ? EXPOSED_AGAIN_MS : AGAIN_MS);
@@ -48,7 +50,10 @@ const settled = barrier => Object.values(LEVELS).reduce((sum, [, , name]) => sum
 
 /** "2 of 3 enforcement points confirmed, 1 timed out" */
 function tally(barrier) {
-  const others = Object.values(LEVELS).slice(1).filter(([, , name]) => barrier[name]).map(([, words, name]) => `${barrier[name]} ${words}`);
+  const others = Object.values(LEVELS)
+    .slice(1)
+    .filter(([, , name]) => barrier[name])
+    .map(([, words, name]) => `${barrier[name]} ${words}`);
   return [`${barrier.enforced ?? 0} of ${count(barrier.points, 'enforcement point')} confirmed`, ...others].join(', ');
 }
 
@@ -57,16 +62,22 @@ export function Receipts({ query }) {
   const { response, error } = useBarrier(query);
   if (!response) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   const { barrier = { untracked: true }, receipts = [], omitted, exposures = [] } = response;
-  const [title, detail] = describeOutcome(barrier, receipts), unlisted = (barrier.exposures ?? 0) - exposures.length;
+  const [title, detail] = describeOutcome(barrier, receipts),
+    unlisted = (barrier.exposures ?? 0) - exposures.length;
   if (receipts.length <= FEW) receipts.sort((a, b) => (a.point < b.point ? -1 : 1));
   return html`
     <div class="receipts">
       <h3 role="status">${title}</h3>
       <p class="soft">${detail}</p>
-      ${barrier.points > 0 && html`
+      ${
+        barrier.points > 0 &&
+        html`
         <progress max=${barrier.points} value=${settled(barrier)} aria-label="Responded or timed out" />
-        <ul>${receipts.map(receipt => html`
-          <${One} key=${receipt.instance} receipt=${receipt} since=${barrier.time_ms} />`)}</ul>`}
+        <ul>${receipts.map(
+          receipt => html`
+          <${One} key=${receipt.instance} receipt=${receipt} since=${barrier.time_ms} />`,
+        )}</ul>`
+      }
       ${omitted > 0 && html`<p class="soft">and ${omitted.toLocaleString('en')} more</p>`}
       <${Failure} error=${error} />
     </div>
@@ -79,23 +90,43 @@ function describeOutcome(barrier, receipts) {
   const counts = barrier.points > 0 ? `${tally(barrier)}. ` : '';
   const exposures = barrier.exposures > 0 ? ` The command matches ${count(barrier.exposures, 'open exposure')}.` : '';
   switch (barrier.outcome) {
-  case 'OUTCOME_ENFORCED':
-    return describeSuccess(barrier, receipts, counts);
-  case 'OUTCOME_FAILED':
-    return ['A session could not be terminated', `${counts}New access is denied, but a session may still be open.${exposures}`];
-  case 'OUTCOME_NOT_ENDED':
-    return ['Existing sessions may still be open', `${counts}New access is denied, but the termination of existing sessions is not verified.${exposures}`];
-  default:
-    if (barrier.untracked) return ['The result is unknown', 'The cluster no longer allows this access, but it has no receipts for this command.'];
-    return [barrier.points > 0 ? tally(barrier) : 'Revoking …', 'The command is committed. It waits until each enforcement point has confirmed or its lease has expired.'];
+    case 'OUTCOME_ENFORCED':
+      return describeSuccess(barrier, receipts, counts);
+    case 'OUTCOME_FAILED':
+      return [
+        'A session could not be terminated',
+        `${counts}New access is denied, but a session may still be open.${exposures}`,
+      ];
+    case 'OUTCOME_NOT_ENDED':
+      return [
+        'Existing sessions may still be open',
+        `${counts}New access is denied, but the termination of existing sessions is not verified.${exposures}`,
+      ];
+    default:
+      if (barrier.untracked)
+        return [
+          'The result is unknown',
+          'The cluster no longer allows this access, but it has no receipts for this command.',
+        ];
+      return [
+        barrier.points > 0 ? tally(barrier) : 'Revoking …',
+        'The command is committed. It waits until each enforcement point has confirmed or its lease has expired.',
+      ];
   }
 }
 
 function describeSuccess(barrier, receipts, counts) {
   if (barrier.first_outcome !== barrier.outcome) {
-    return ['Access has ended, as verified or attested later', `${counts}The command did not succeed at first. Its exposures have been resolved since then.`];
+    return [
+      'Access has ended, as verified or attested later',
+      `${counts}The command did not succeed at first. Its exposures have been resolved since then.`,
+    ];
   }
-  if (!barrier.points) return ['No enforcement point had to confirm', 'The cluster no longer allows this access. No enforcement point is in scope, and no exposure matches.'];
+  if (!barrier.points)
+    return [
+      'No enforcement point had to confirm',
+      'The cluster no longer allows this access. No enforcement point is in scope, and no exposure matches.',
+    ];
   const lastMs = Math.max(barrier.done_ms, ...receipts.map(receipt => receipt.time_ms ?? 0));
   return [`Access has ended everywhere in ${milliseconds(lastMs - barrier.time_ms)}`, `${counts}No exposure matches.`];
 }
@@ -104,8 +135,14 @@ function describeSuccess(barrier, receipts, counts) {
 const remaining = leftMs => (leftMs ? `at most ${(leftMs / 1000).toFixed(1)} s more` : 'any moment now');
 
 function One({ receipt, since }) {
-  const waits = !LEVELS[receipt.level], [text] = LEVELS[receipt.level] ?? ['Waiting'];
-  const tone = receipt.not_ended || receipt.level === 'RECEIPT_FAILED' ? 'open' : receipt.level === 'RECEIPT_ENFORCED' ? 'good' : 'plain';
+  const waits = !LEVELS[receipt.level],
+    [text] = LEVELS[receipt.level] ?? ['Waiting'];
+  const tone =
+    receipt.not_ended || receipt.level === 'RECEIPT_FAILED'
+      ? 'open'
+      : receipt.level === 'RECEIPT_ENFORCED'
+        ? 'good'
+        : 'plain';
   return html`
     <li>
       <span class="step-mark ${tone}" aria-hidden="true">${!waits && html`<${Icon} name=${tone === 'good' ? 'check' : 'dash'} />`}</span>

@@ -17,7 +17,11 @@ const FEW = 12; // Maximum number of resources in the hint.
 const FIND_MS = 3000;
 
 export function Request({ query }) {
-  const { response, error } = useQuery('Policies/List', { mine: true }, { list: 'policies', after: ['EVENT_POLICY_APPLIED', 'EVENT_POLICY_REMOVED'] });
+  const { response, error } = useQuery(
+    'Policies/List',
+    { mine: true },
+    { list: 'policies', after: ['EVENT_POLICY_APPLIED', 'EVENT_POLICY_REMOVED'] },
+  );
   return html`
     <${PageHead} title="Request access" lead="Choose the shortest duration that you need. You can request an extension later." />
     <${Failure} error=${error} />
@@ -25,18 +29,33 @@ export function Request({ query }) {
 }
 
 /** Returns the form's initial values: a draft that survived an expired login, or the values from a "Request again" link. */
-const begin = query => findDraft() ?? ({
-  resource: query.get('resource') ?? '', actions: (query.get('actions') ?? '').split(',').filter(Boolean), subject: '',
-  durationMs: 30 * MINUTE, justification: query.get('justification') ?? '', ticket: '', emergency: false, binds: null,
-});
+const begin = query =>
+  findDraft() ?? {
+    resource: query.get('resource') ?? '',
+    actions: (query.get('actions') ?? '').split(',').filter(Boolean),
+    subject: '',
+    durationMs: 30 * MINUTE,
+    justification: query.get('justification') ?? '',
+    ticket: '',
+    emergency: false,
+    binds: null,
+  };
 
-const isComplete = request => request.resource && request.actions.length > 0 && request.durationMs > 0 && request.justification.trim();
+const isComplete = request =>
+  request.resource && request.actions.length > 0 && request.durationMs > 0 && request.justification.trim();
 
 /** Returns a warning if no enforcement point serves the resource and actions. A failed lookup never blocks the request. */
 async function findMissing({ resource, actions, emergency }) {
   if (emergency || outage.get()) return null;
-  const lookup = call('Grants/FindOffer', { resource: resource.trim(), actions }, { signal: AbortSignal.timeout(FIND_MS) });
-  return lookup.then(found => found.message, () => null);
+  const lookup = call(
+    'Grants/FindOffer',
+    { resource: resource.trim(), actions },
+    { signal: AbortSignal.timeout(FIND_MS) },
+  );
+  return lookup.then(
+    found => found.message,
+    () => null,
+  );
 }
 
 /**
@@ -45,18 +64,30 @@ async function findMissing({ resource, actions, emergency }) {
  */
 function shouldBind(request, rule, offers) {
   const isDatabase = offers.some(offer => offer.connectable && covers(request.resource.trim(), offer.resource));
-  const isNeeded = rule?.bind_network || (isDatabase && rule?.token === 'TOKEN_BOUND' && !rule.bind_spiffe_id && !rule.bind_certificate);
+  const isNeeded =
+    rule?.bind_network ||
+    (isDatabase && rule?.token === 'TOKEN_BOUND' && !rule.bind_spiffe_id && !rule.bind_certificate);
   return Boolean(info.get().network && (request.binds ?? (isNeeded && !request.subject)));
 }
 
 async function submit(request, binds) {
   const { grant } = await change('Grants/Request', {
-    subject: request.subject || info.get().name, resource: request.resource.trim(), actions: request.actions,
-    justification: request.justification, ticket: request.ticket.trim(), duration_ms: request.durationMs, break_glass: request.emergency,
+    subject: request.subject || info.get().name,
+    resource: request.resource.trim(),
+    actions: request.actions,
+    justification: request.justification,
+    ticket: request.ticket.trim(),
+    duration_ms: request.durationMs,
+    break_glass: request.emergency,
     ...(binds && { binding: { networks: [info.get().network] } }),
   });
-  notify(awaitsLogin(grant) ? 'Approved. Access starts when the user logs in for the first time'
-    : grant.state === 'PENDING' ? 'Request sent. You will have access as soon as it is approved' : `You have access until ${moment(grant.deadline_ms)}`);
+  notify(
+    awaitsLogin(grant)
+      ? 'Approved. Access starts when the user logs in for the first time'
+      : grant.state === 'PENDING'
+        ? 'Request sent. You will have access as soon as it is approved'
+        : `You have access until ${moment(grant.deadline_ms)}`,
+  );
   go('');
 }
 
@@ -74,7 +105,7 @@ function Form({ rules, query }) {
   const [missing, setMissing] = useState({});
   const isMissing = missing.what === what;
   const { run, busy, error } = useAction(async () => {
-    const message = !(isMissing && missing.isMeant) && await findMissing(request);
+    const message = !(isMissing && missing.isMeant) && (await findMissing(request));
     return message ? setMissing({ what, message }) : submit(request, binds);
   });
   const isPossible = isComplete(request) && forecast.rule && !forecast.denied;
@@ -85,12 +116,15 @@ function Form({ rules, query }) {
         <${HowLong} rule=${forecast.rule} request=${request} set=${set} />
         <${Why} ...${forecast} request=${request} set=${set} />
         ${info.get().network && html`<${Bind} network=${info.get().network} binds=${binds} onValue=${set('binds')} />`}
-        ${isMissing && html`
+        ${
+          isMissing &&
+          html`
           <${Failure} error=${missing} />
           <label class="check">
             <input type="checkbox" checked=${Boolean(missing.isMeant)} onChange=${event => setMissing({ ...missing, isMeant: event.target.checked })} />
             <span>Request it anyway</span>
-          </label>`}
+          </label>`
+        }
         <${Failure} error=${error} />
         <div class="buttons">
           <${Button} kind="primary" type="submit" busy=${busy} disabled=${!isPossible}>Request access<//>
@@ -105,23 +139,34 @@ function Form({ rules, query }) {
 
 function What({ rules, offers, request, set }) {
   const allowing = rules.filter(rule => !rule.deny && Boolean(rule.break_glass) === request.emergency);
-  const suggestions = [...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])])].filter(suggestion => suggestion !== '*').sort();
+  const suggestions = [
+    ...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])]),
+  ]
+    .filter(suggestion => suggestion !== '*')
+    .sort();
   const served = offers.filter(offer => offer.resource === request.resource.trim()).map(offer => offer.action);
   const about = predictRule(rules, { ...request, actions: [] }).rule;
-  const hint = request.resource && !about ? 'No policy allows you to request this resource.'
-    : suggestions.length > 0 && html`You may request ${suggestions.slice(0, FEW).map((suggestion, i) => [i > 0 && ', ', html`<code>${shown(suggestion)}</code>`])}${
-      suggestions.length > FEW && ` and ${count(suggestions.length - FEW, 'other resource')}`}.`;
+  const hint =
+    request.resource && !about
+      ? 'No policy allows you to request this resource.'
+      : suggestions.length > 0 &&
+        html`You may request ${suggestions.slice(0, FEW).map((suggestion, i) => [i > 0 && ', ', html`<code>${shown(suggestion)}</code>`])}${
+          suggestions.length > FEW && ` and ${count(suggestions.length - FEW, 'other resource')}`
+        }.`;
   return html`
     <${Field} label="Resource" list="suggestions" class="mono" required placeholder="db/prod/orders" spellcheck="false" hint=${hint}
       value=${request.resource} onValue=${set('resource')} />
     <datalist id="suggestions">${suggestions.map(suggestion => html`<option value=${suggestion.replace(/\*$/, '')} />`)}</datalist>
     <${Actions} known=${served.length > 0 ? served : about && !about.actions ? [] : allowing.flatMap(rule => rule.actions ?? [])} chosen=${request.actions} onValue=${set('actions')} />
     ${about?.subjects && html`<${Field} label="Subject" placeholder="yourself" value=${request.subject} onValue=${set('subject')} />`}
-    ${rules.some(rule => rule.break_glass) && html`
+    ${
+      rules.some(rule => rule.break_glass) &&
+      html`
       <label class="check">
         <input type="checkbox" checked=${request.emergency} onChange=${event => set('emergency')(event.target.checked)} />
         <span><b>It is an emergency</b><br /><span class="soft">Break-glass access starts immediately and is reviewed afterwards</span></span>
-      </label>`}`;
+      </label>`
+    }`;
 }
 
 /** Shows the actions that enforcement points or rules name as buttons, or an input field if there are none. */
@@ -132,7 +177,8 @@ function Actions({ known, chosen, onValue }) {
     return html`<${Field} label=${label} required placeholder="read" value=${chosen.join(', ')} onValue=${typed} />`;
   }
   const options = [...new Set([...known, ...chosen])].sort().map(action => [action, plain(action)]);
-  const toggle = action => onValue(chosen.includes(action) ? chosen.filter(each => each !== action) : [...chosen, action]);
+  const toggle = action =>
+    onValue(chosen.includes(action) ? chosen.filter(each => each !== action) : [...chosen, action]);
   return html`<${Choice} label=${label} options=${options} several isChosen=${action => chosen.includes(action)} onValue=${toggle} />`;
 }
 
@@ -150,13 +196,18 @@ function HowLong({ rule, request, set }) {
   };
   return html`
     <${Choice} label="Duration" options=${options} isChosen=${value => value === (other === null ? request.durationMs : OTHER)} onValue=${choose} />
-    ${other !== null && html`
+    ${
+      other !== null &&
+      html`
       <${Field} label="Custom duration" placeholder="1h 30m" value=${other} onValue=${type}
-        hint=${request.durationMs > 0 ? duration(request.durationMs) : 'For example 45m, 1h 30m or 2d'} />`}`;
+        hint=${request.durationMs > 0 ? duration(request.durationMs) : 'For example 45m, 1h 30m or 2d'} />`
+    }`;
 }
 
 function Why({ rule, quicker, request, set }) {
-  const required = rule?.ticket?.required, pattern = (quicker?.rule ?? rule)?.ticket?.pattern, least = rule?.justification?.min_length;
+  const required = rule?.ticket?.required,
+    pattern = (quicker?.rule ?? rule)?.ticket?.pattern,
+    least = rule?.justification?.min_length;
   return html`
     <${Field} label="Reason" as="textarea" rows="3" required value=${request.justification} onValue=${set('justification')}
       hint="${least ? `At least ${least} characters. ` : ''}Approvers and auditors read this reason." />
@@ -181,16 +232,22 @@ function exampleOf(pattern) {
 const MISSING = {
   duration: rule => `At most ${duration(longest(rule))} at a time`,
   justification: rule => `A reason of at least ${rule.justification.min_length ?? 1} characters`,
-  ticket: rule => (rule.ticket.pattern ? html`A ticket like <code>${plain(exampleOf(rule.ticket.pattern))}</code>` : 'A ticket'),
+  ticket: rule =>
+    rule.ticket.pattern ? html`A ticket like <code>${plain(exampleOf(rule.ticket.pattern))}</code>` : 'A ticket',
 };
 
 /** Shows how the policies will treat the request. */
 const Forecast = ({ rule, denied, missing, quicker, request }) => html`
   <aside class="forecast ${request.resource ? '' : 'unasked'}" aria-live="polite" aria-label="Predicted decision">
-    ${!request.resource ? html`<h2>Required approvals</h2><p class="soft">Enter a resource to see which approvals the request needs.</p>`
-    : denied ? html`<h2>Not allowed</h2><p>${shown(rule.description || 'A policy denies this request.')}</p><${Source} rule=${rule} />`
-      : !rule ? html`<h2>No policy allows this</h2><p class="soft">Request another resource, or fewer actions.</p>`
-        : html`<${Allowed} rule=${rule} missing=${missing} quicker=${quicker} />`}
+    ${
+      !request.resource
+        ? html`<h2>Required approvals</h2><p class="soft">Enter a resource to see which approvals the request needs.</p>`
+        : denied
+          ? html`<h2>Not allowed</h2><p>${shown(rule.description || 'A policy denies this request.')}</p><${Source} rule=${rule} />`
+          : !rule
+            ? html`<h2>No policy allows this</h2><p class="soft">Request another resource, or fewer actions.</p>`
+            : html`<${Allowed} rule=${rule} missing=${missing} quicker=${quicker} />`
+    }
   </aside>`;
 
 const Needs = ({ title, rule, missing }) => html`
@@ -200,18 +257,24 @@ const Needs = ({ title, rule, missing }) => html`
 const Allowed = ({ rule, missing, quicker }) => html`
   <h2>${rule.automatic ? 'Automatic approval' : 'Needs approval'}</h2>
   <p>${shown(rule.description)}</p>
-  ${rule.automatic
-    ? html`<p class="soft">No approver is required. ${rule.break_glass && 'The access is reviewed afterwards.'}</p>`
-    : html`<${Deciders} rule=${rule} />`}
+  ${
+    rule.automatic
+      ? html`<p class="soft">No approver is required. ${rule.break_glass && 'The access is reviewed afterwards.'}</p>`
+      : html`<${Deciders} rule=${rule} />`
+  }
   ${missing.length > 0 && html`<${Needs} title="The request still needs" rule=${rule} missing=${missing} />`}
   ${quicker && html`<${Needs} title="Automatic approval requires" ...${quicker} />`}
   ${rule.eligibility && html`<p class="soft">You must be eligible for this resource.</p>`}
   <${Source} rule=${rule} />`;
 
 const Deciders = ({ rule }) => html`
-  <ol class="steps">${(rule.steps ?? [{}]).map(step => html`
-    <li><span class="step-mark" aria-hidden="true"></span><span>Needs ${deciders(step.count ?? 1, step.approvers)}</span></li>`)}</ol>
+  <ol class="steps">${(rule.steps ?? [{}]).map(
+    step => html`
+    <li><span class="step-mark" aria-hidden="true"></span><span>Needs ${deciders(step.count ?? 1, step.approvers)}</span></li>`,
+  )}</ol>
   ${rule.decide_within_ms && html`<p class="soft">The request times out if it is not decided within ${duration(rule.decide_within_ms)}.</p>`}`;
 
-const Source = ({ rule }) => rule.policy && html`
+const Source = ({ rule }) =>
+  rule.policy &&
+  html`
   <p class="soft small">Rule <code>${shown(rule.name)}</code> of the policy <code>${shown(rule.policy)}</code></p>`;

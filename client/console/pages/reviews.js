@@ -14,10 +14,16 @@ const CHANGES = ['EVENT_REVIEW_OPENED', 'EVENT_REVIEW_OVERDUE', 'EVENT_REVIEW_CL
 
 /** Returns the reviews that the user may close, or undefined while loading. A participant in a grant cannot review it. */
 export function useReviews(me, groups = []) {
-  const { response, error } = useQuery(hasRole(me, 'approver') && 'Reviews/List', {}, { list: 'reviews', after: CHANGES });
+  const { response, error } = useQuery(
+    hasRole(me, 'approver') && 'Reviews/List',
+    {},
+    { list: 'reviews', after: CHANGES },
+  );
   const names = text => (text ?? '').split(' ').filter(Boolean);
   const isForMe = review => {
-    const tookPart = [review.requester, review.subject, review.responsible, ...names(review.approvers)].includes(me.name);
+    const tookPart = [review.requester, review.subject, review.responsible, ...names(review.approvers)].includes(
+      me.name,
+    );
     return !tookPart && isNamed(names(review.reviewers), me, groups);
   };
   return useMemo(() => response?.reviews.filter(isForMe) ?? (error && []), [response, error, me, `${groups}`]);

@@ -14,7 +14,21 @@ import { hasRole, info } from './session.js';
 import { count, person, plain, shown } from './text.js';
 import { moment } from './time.js';
 import {
-  Badge, Button, Countdown, Empty, Failure, Field, Loading, LongList, PageHead, Reason, Resource, Search, matcher, useAction, useStableSlots,
+  Badge,
+  Button,
+  Countdown,
+  Empty,
+  Failure,
+  Field,
+  Loading,
+  LongList,
+  PageHead,
+  Reason,
+  Resource,
+  Search,
+  matcher,
+  useAction,
+  useStableSlots,
 } from './ui.js';
 
 const TABS = { '': ['Grants', Grants], lock: ['Lock', Lock], offboard: ['Offboard', Offboard], held: ['Holds', Holds] };
@@ -32,15 +46,18 @@ export function Revoke({ path }) {
 }
 
 const Tabs = ({ at }) => html`
-  <nav class="tabs" aria-label="Revocation type"><ul>${Object.entries(TABS).map(([name, [text]]) => html`
-    <li><a href=${link('revoke', name)} aria-current=${name === at ? 'page' : undefined}>${text}</a></li>`)}</ul></nav>`;
+  <nav class="tabs" aria-label="Revocation type"><ul>${Object.entries(TABS).map(
+    ([name, [text]]) => html`
+    <li><a href=${link('revoke', name)} aria-current=${name === at ? 'page' : undefined}>${text}</a></li>`,
+  )}</ul></nav>`;
 
 const Progress = ({ barrier }) => html`
   <${PageHead} title="Revocation progress" />
   <div class="card"><${Receipts} query=${{ barrier }} /></div>
   <${Back} />`;
 
-const Back = () => html`<div class="buttons"><a class="button quiet" href=${link('revoke')}>Back to all grants</a></div>`;
+const Back = () =>
+  html`<div class="buttons"><a class="button quiet" href=${link('revoke')}>Back to all grants</a></div>`;
 
 // ---- Active grants
 
@@ -48,7 +65,8 @@ const isActive = grant => grant.state === 'ACTIVE';
 
 /** Returns the grants that the user may revoke: all grants for an operator, and otherwise those that the user approved. */
 function useRevocable() {
-  const me = useValue(info), isOperator = hasRole(me, 'operator');
+  const me = useValue(info),
+    isOperator = hasRole(me, 'operator');
   const isMine = grant => isOperator || (grant.approvals ?? []).some(approval => approval.approver === me.name);
   const filter = { states: ['ACTIVE'], ...(!isOperator && { approver: me.name }) };
   return useGrants(filter, grant => isActive(grant) && isMine(grant));
@@ -57,9 +75,11 @@ function useRevocable() {
 function Grants() {
   const { grants, error } = useRevocable();
   const [text, setText] = useState('');
-  const found = useMemo(() => grants?.filter(matcher(text)), [grants, text]), slots = useStableSlots(found, text);
+  const found = useMemo(() => grants?.filter(matcher(text)), [grants, text]),
+    slots = useStableSlots(found, text);
   if (!grants) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
-  if (grants.length === 0 && slots.length === 0) return html`<${Empty} icon="access" title="No active grants">There is nothing to revoke.<//>`;
+  if (grants.length === 0 && slots.length === 0)
+    return html`<${Empty} icon="access" title="No active grants">There is nothing to revoke.<//>`;
   const all = count(grants.length, 'grant');
   return html`
     <${Search} text=${text} onText=${setText} status=${found.length === grants.length ? all : `${found.length.toLocaleString('en')} of ${all}`} />
@@ -70,10 +90,14 @@ const Row = ({ grant, isOver }) => html`
   <div class="grant-row">
     <b>${person(grant.subject)}</b>
     <span class="what"><${Resource} grant=${grant} /></span>
-    ${isOver ? html`<${Badge}>Ended<//>` : html`
+    ${
+      isOver
+        ? html`<${Badge}>Ended<//>`
+        : html`
       <${Countdown} until=${grant.deadline_ms} />
       <a class="button danger-quiet small" href=${link('revoke', grant.id)}
-        aria-label="Revoke ${plain(grant.subject)}'s access to ${plain(grant.resource)}">Revoke</a>`}
+        aria-label="Revoke ${plain(grant.subject)}'s access to ${plain(grant.resource)}">Revoke</a>`
+    }
   </div>`;
 
 // ---- One grant
@@ -84,7 +108,9 @@ function RevokeOne({ id }) {
     <${PageHead} title=${grant?.state === 'REVOKED' ? 'Revoked' : 'Revoke access'} />
     <${Failure} error=${error} />
     ${!grant && !error && html`<${Loading} />`}
-    ${grant && html`
+    ${
+      grant &&
+      html`
       <div class="card">
         <div class="access-head">
           <h2><b>${person(grant.subject)}</b> <span class="soft">${isActive(grant) ? 'has' : 'had'} access to</span>
@@ -92,17 +118,26 @@ function RevokeOne({ id }) {
           ${isActive(grant) && html`<${Countdown} until=${grant.deadline_ms} />`}
         </div>
         <${Reason} grant=${grant} />
-        ${isActive(grant) ? html`<${Confirm} grant=${grant} />`
-    : grant.state === 'REVOKED' ? html`<${Receipts} query=${{ grant_id: id }} />`
-      : html`<p>This grant already ended at ${moment(grant.ended_ms)}. There is nothing to revoke.</p>`}
-      </div>`}
+        ${
+          isActive(grant)
+            ? html`<${Confirm} grant=${grant} />`
+            : grant.state === 'REVOKED'
+              ? html`<${Receipts} query=${{ grant_id: id }} />`
+              : html`<p>This grant already ended at ${moment(grant.ended_ms)}. There is nothing to revoke.</p>`
+        }
+      </div>`
+    }
     <${Back} />`;
 }
 
 const SESSIONS = ['EVENT_SESSION_STARTED', 'EVENT_SESSION_ENDED'];
 
 function Confirm({ grant }) {
-  const { response } = useQuery('Enforcement/ListSessions', { filter: { subject: grant.subject } }, { list: 'sessions', after: SESSIONS });
+  const { response } = useQuery(
+    'Enforcement/ListSessions',
+    { filter: { subject: grant.subject } },
+    { list: 'sessions', after: SESSIONS },
+  );
   const [reason, setReason] = useState('');
   const { run, busy, error } = useAction(() => change('Grants/Revoke', { grant_id: grant.id, reason }));
   return html`

@@ -4,7 +4,11 @@ import { observable } from './observable.js';
 
 function read() {
   const [path, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
-  return { path: path.split('/').map(decodeURIComponent), query: new URLSearchParams(query), isBare: location.hash === '' };
+  return {
+    path: path.split('/').map(decodeURIComponent),
+    query: new URLSearchParams(query),
+    isBare: location.hash === '',
+  };
 }
 
 /** The current route, as {path, query, isBare}. `isBare` is true if the URL names no page. */

@@ -17,11 +17,20 @@
 import { observable } from './observable.js';
 import { updateClusterTime, pause } from './time.js';
 
-export const STARTING = 'starting', IN = 'in', OUT = 'out';
-const KEY = 'lapse-token', INFO = 'lapse-info', PLACE = 'lapse-place', DRAFT = 'lapse-draft', LOCKED_OUT = 'locked_out';
-const OTHER_TABS_MS = 250, RETRY_MS = 2000, INFO_EACH_MS = 60_000;
-const UNCONFIRMED_LOGOUT = 'The cluster has not confirmed the logout, so your database passwords and connections may still work. '
-  + 'If this message remains, log in and finish your grants.';
+export const STARTING = 'starting',
+  IN = 'in',
+  OUT = 'out';
+const KEY = 'lapse-token',
+  INFO = 'lapse-info',
+  PLACE = 'lapse-place',
+  DRAFT = 'lapse-draft',
+  LOCKED_OUT = 'locked_out';
+const OTHER_TABS_MS = 250,
+  RETRY_MS = 2000,
+  INFO_EACH_MS = 60_000;
+const UNCONFIRMED_LOGOUT =
+  'The cluster has not confirmed the logout, so your database passwords and connections may still work. ' +
+  'If this message remains, log in and finish your grants.';
 
 export const state = observable(STARTING);
 /** In state OUT: whether this console offers a login, and the error of the last attempt. */
@@ -51,10 +60,14 @@ export async function errorOf(response) {
 
 /** Calls fetch() with the user's credentials. */
 export async function authenticatedFetch(path, options = {}, isFirst = true) {
-  const response = await fetch(path, { ...options, headers: { ...options.headers, ...(token && { 'Lapse-Token': token }) } });
+  const response = await fetch(path, {
+    ...options,
+    headers: { ...options.headers, ...(token && { 'Lapse-Token': token }) },
+  });
   const wanted = response.status === 401 && response.headers.get('WWW-Authenticate');
   if (!wanted) return response;
-  if (wanted === 'Login' && state.get() === IN && isFirst) { // Another tab may have just logged in and changed the cookie.
+  if (wanted === 'Login' && state.get() === IN && isFirst) {
+    // Another tab may have just logged in and changed the cookie.
     await pause(OTHER_TABS_MS);
     return authenticatedFetch(path, options, false);
   }
@@ -84,7 +97,11 @@ function takeFromAddress() {
 }
 
 /** Returns the fetch() options that post a message as JSON. */
-export const posted = message => ({ method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(message) });
+export const posted = message => ({
+  method: 'POST',
+  headers: { 'Content-Type': 'application/json' },
+  body: JSON.stringify(message),
+});
 
 /** Exchanges a local login code for a token, or the identity provider's code for a cookie. */
 async function exchange(proof) {
@@ -176,7 +193,9 @@ export function findDraft() {
 
 /** Reloads the user's identity. The previous values are kept while the cluster cannot provide them. */
 export async function refreshInfo() {
-  const response = await authenticatedFetch('/console/info').then(it => it.json()).catch(() => null);
+  const response = await authenticatedFetch('/console/info')
+    .then(it => it.json())
+    .catch(() => null);
   if (response === null) return;
   if (token) sessionStorage.setItem(KEY, token);
   state.set(IN);

@@ -7,15 +7,33 @@
 import { html } from './preact.js';
 
 const HIDDEN = [
-  [0x0000, 0x001F], [0x007F, 0x009F], [0x00AD, 0x00AD], [0x034F, 0x034F], [0x061C, 0x061C],
-  [0x115F, 0x1160], [0x17B4, 0x17B5], [0x180B, 0x180F], [0x200B, 0x200F], [0x2028, 0x202E],
-  [0x2060, 0x206F], [0x3164, 0x3164], [0xFE00, 0xFE0D], [0xFEFF, 0xFEFF], [0xFFA0, 0xFFA0],
-  [0xFFF0, 0xFFFB], [0x1BCA0, 0x1BCA3], [0x1D173, 0x1D17A], [0xE0000, 0xE0FFF],
+  [0x0000, 0x001f],
+  [0x007f, 0x009f],
+  [0x00ad, 0x00ad],
+  [0x034f, 0x034f],
+  [0x061c, 0x061c],
+  [0x115f, 0x1160],
+  [0x17b4, 0x17b5],
+  [0x180b, 0x180f],
+  [0x200b, 0x200f],
+  [0x2028, 0x202e],
+  [0x2060, 0x206f],
+  [0x3164, 0x3164],
+  [0xfe00, 0xfe0d],
+  [0xfeff, 0xfeff],
+  [0xffa0, 0xffa0],
+  [0xfff0, 0xfffb],
+  [0x1bca0, 0x1bca3],
+  [0x1d173, 0x1d17a],
+  [0xe0000, 0xe0fff],
 ];
 
 const escape = code => `\\u{${code.toString(16)}}`;
 /** Matches the invisible characters, except for newlines and tabs. */
-const hidden = new RegExp(`(?![\\n\\t])[${HIDDEN.map(([first, last]) => `${escape(first)}-${escape(last)}`).join('')}]`, 'gu');
+const hidden = new RegExp(
+  `(?![\\n\\t])[${HIDDEN.map(([first, last]) => `${escape(first)}-${escape(last)}`).join('')}]`,
+  'gu',
+);
 
 const number = character => `<U+${character.codePointAt(0).toString(16).toUpperCase().padStart(4, '0')}>`;
 
@@ -35,7 +53,9 @@ export function shown(text) {
 
 /** Renders a message, with the parts between backticks as code. */
 export function prose(message) {
-  return plain(message).split('`').map((part, i) => (i % 2 === 1 ? html`<code>${part}</code>` : part));
+  return plain(message)
+    .split('`')
+    .map((part, i) => (i % 2 === 1 ? html`<code>${part}</code>` : part));
 }
 
 /** Renders a principal without its "user:" prefix. */

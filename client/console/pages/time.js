@@ -3,7 +3,10 @@
 
 import { observable, useValue } from './observable.js';
 
-const SECOND = 1000, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
+const SECOND = 1000,
+  MINUTE = 60 * SECOND,
+  HOUR = 60 * MINUTE,
+  DAY = 24 * HOUR;
 
 /** How far cluster time is ahead of the local clock. */
 let aheadMs = 0;
@@ -33,13 +36,20 @@ const two = number => String(number).padStart(2, '0');
 export function countdown(ms) {
   const left = Math.max(0, Math.ceil(ms / SECOND)) * SECOND;
   if (left >= DAY) return duration(left);
-  const hours = Math.floor(left / HOUR), minutes = Math.floor(left / MINUTE) % 60, seconds = left / SECOND % 60;
+  const hours = Math.floor(left / HOUR),
+    minutes = Math.floor(left / MINUTE) % 60,
+    seconds = (left / SECOND) % 60;
   return hours > 0 ? `${hours}:${two(minutes)}:${two(seconds)}` : `${minutes}:${two(seconds)}`;
 }
 
 /** Formats a duration with its two largest units: "1 h 30 min". */
 export function duration(ms) {
-  const units = [[DAY, 'd'], [HOUR, 'h'], [MINUTE, 'min'], [SECOND, 's']];
+  const units = [
+    [DAY, 'd'],
+    [HOUR, 'h'],
+    [MINUTE, 'min'],
+    [SECOND, 's'],
+  ];
   const parts = [];
   for (const [size, name] of units) {
     const n = Math.floor(ms / size);
@@ -54,9 +64,11 @@ export function duration(ms) {
 export function parseDuration(text) {
   const units = { s: SECOND, m: MINUTE, h: HOUR, d: DAY };
   const part = /(\d+(?:\.\d+)?)\s*([smhd])[a-z]*\s*/gy;
-  let ms = 0, end = 0;
+  let ms = 0,
+    end = 0;
   const whole = text.trim().toLowerCase();
-  for (let match; end < whole.length && (match = part.exec(whole)); end = part.lastIndex) ms += Number(match[1]) * units[match[2]];
+  for (let match; end < whole.length && (match = part.exec(whole)); end = part.lastIndex)
+    ms += Number(match[1]) * units[match[2]];
   return end === whole.length ? Math.round(ms) : 0;
 }
 
@@ -66,7 +78,8 @@ const dayAndYear = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'sh
 
 /** Formats a time as "14:02", or as "21 Dec, 14:02" if it is on another day. */
 export function moment(ms) {
-  const then = new Date(ms), today = new Date(now());
+  const then = new Date(ms),
+    today = new Date(now());
   if (then.toDateString() === today.toDateString()) return clock.format(then);
   const form = then.getFullYear() === today.getFullYear() ? day : dayAndYear;
   return `${form.format(then)}, ${clock.format(then)}`;

@@ -26,11 +26,20 @@ const ICONS = {
 
 /** The labels of grant states. */
 export const STATES = {
-  PENDING: 'Waiting', APPROVED: 'Starts later', ACTIVE: 'Active', EXPIRED: 'Expired', COMPLETED: 'Completed', REVOKED: 'Revoked',
-  EXHAUSTED: 'Used up', DENIED: 'Denied', CANCELLED: 'Withdrawn', TIMED_OUT: 'Timed out',
+  PENDING: 'Waiting',
+  APPROVED: 'Starts later',
+  ACTIVE: 'Active',
+  EXPIRED: 'Expired',
+  COMPLETED: 'Completed',
+  REVOKED: 'Revoked',
+  EXHAUSTED: 'Used up',
+  DENIED: 'Denied',
+  CANCELLED: 'Withdrawn',
+  TIMED_OUT: 'Timed out',
 };
 
-export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
+export const Icon = ({ name }) =>
+  html`<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
 
 export const Badge = ({ tone = 'plain', children }) => html`<span class="badge ${tone}">${children}</span>`;
 
@@ -44,7 +53,8 @@ export function Countdown({ until }) {
 export const Empty = ({ icon, title, children }) => html`
   <div class="empty">${icon && html`<${Icon} name=${icon} />`}<h2>${title}</h2><p>${children}</p></div>`;
 
-export const Loading = () => html`<div class="loading" role="status"><span class="visually-hidden">Loading</span></div>`;
+export const Loading = () =>
+  html`<div class="loading" role="status"><span class="visually-hidden">Loading</span></div>`;
 
 /** Shows an error message. */
 export const Failure = ({ error }) => error && html`<p class="failure" role="alert">${prose(error.message)}</p>`;
@@ -117,7 +127,7 @@ export function Command({ text }) {
 }
 
 /** Quotes a word for the shell if it contains special characters. */
-export const shellWord = word => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll('\'', '\'\\\'\'')}'`);
+export const shellWord = word => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
 let fields = 0; // A counter for the IDs that associate labels with inputs.
 
@@ -139,10 +149,12 @@ export function Choice({ label, options, isChosen, onValue, several = false }) {
   const type = several ? 'checkbox' : 'radio';
   return html`
     <fieldset class="choice"><legend>${label}</legend>
-      <div>${options.map(([value, text]) => html`
+      <div>${options.map(
+        ([value, text]) => html`
         <label key=${value}>
           <input type=${type} name=${name} checked=${isChosen(value)} onChange=${() => onValue(value)} /><span>${text}</span>
-        </label>`)}
+        </label>`,
+      )}
       </div>
     </fieldset>`;
 }
@@ -201,12 +213,20 @@ export function useStableSlots(items, query, first = items) {
  * repetitions of an Enter key that is held down.
  */
 export function ignoreSecondClicks() {
-  addEventListener('keydown', event => event.repeat && event.key === 'Enter' && event.target.closest('button, a') && event.preventDefault(), true);
-  addEventListener('click', event => {
-    if (event.detail < 2 || !event.target.closest('button, a')) return;
-    event.preventDefault();
-    event.stopPropagation();
-  }, true);
+  addEventListener(
+    'keydown',
+    event => event.repeat && event.key === 'Enter' && event.target.closest('button, a') && event.preventDefault(),
+    true,
+  );
+  addEventListener(
+    'click',
+    event => {
+      if (event.detail < 2 || !event.target.closest('button, a')) return;
+      event.preventDefault();
+      event.stopPropagation();
+    },
+    true,
+  );
 }
 
 // ---- Long lists
@@ -216,7 +236,10 @@ const MORE = 20;
 /** Returns a function that tests whether a grant's fields contain all words of `text`. */
 export function matcher(text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  const textOf = grant => [grant.subject, grant.requester, grant.resource, grant.ticket, grant.justification, ...grant.actions ?? []].join(' ').toLowerCase();
+  const textOf = grant =>
+    [grant.subject, grant.requester, grant.resource, grant.ticket, grant.justification, ...(grant.actions ?? [])]
+      .join(' ')
+      .toLowerCase();
   return grant => words.every(word => textOf(grant).includes(word));
 }
 
@@ -235,7 +258,9 @@ export const Search = ({ text, onText, status }) => html`
 export function useFirst(items, what) {
   const [n, setN] = useState(MORE);
   const left = items.length - n;
-  const more = left > 0 && html`
+  const more =
+    left > 0 &&
+    html`
     <div class="buttons"><${Button} onClick=${() => setN(n + MORE)}>Show more of ${count(items.length, what)}<//></div>`;
   return [items.slice(0, n), more];
 }
@@ -253,18 +278,30 @@ export function LongList({ items, row, label, kept }) {
     const updateRange = () => {
       const height = parseFloat(getComputedStyle(list.current).getPropertyValue('--row-height'));
       const top = Math.floor(-list.current.getBoundingClientRect().top / height / STEP) * STEP;
-      const first = Math.max(0, top - STEP), last = top + Math.ceil(innerHeight / height) + 2 * STEP;
-      setRange(before => (before.first === first && before.last === last && before.height === height ? before : { first, last, height }));
+      const first = Math.max(0, top - STEP),
+        last = top + Math.ceil(innerHeight / height) + 2 * STEP;
+      setRange(before =>
+        before.first === first && before.last === last && before.height === height ? before : { first, last, height },
+      );
     };
     updateRange();
     addEventListener('scroll', updateRange, { passive: true });
     addEventListener('resize', updateRange);
-    return () => { removeEventListener('scroll', updateRange); removeEventListener('resize', updateRange); };
+    return () => {
+      removeEventListener('scroll', updateRange);
+      removeEventListener('resize', updateRange);
+    };
   }, []);
-  const drawn = new Set([kept, ...Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i)].filter(i => items[i]));
+  const drawn = new Set(
+    [kept, ...Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i)].filter(i => items[i]),
+  );
   return html`
     <ul class="long-list" aria-label=${label} ref=${list} style=${{ height: `${items.length * height}px` }}>
-      ${[...drawn].sort((a, b) => a - b).map(i => html`
-        <li key=${items[i].id} aria-setsize=${items.length} aria-posinset=${i + 1} style=${{ top: `${i * height}px` }}>${row(items[i], i)}</li>`)}
+      ${[...drawn]
+        .sort((a, b) => a - b)
+        .map(
+          i => html`
+        <li key=${items[i].id} aria-setsize=${items.length} aria-posinset=${i + 1} style=${{ top: `${i * height}px` }}>${row(items[i], i)}</li>`,
+        )}
     </ul>`;
 }

@@ -12,7 +12,20 @@ import { link } from './route.js';
 import { hasRole, info } from './session.js';
 import { count, person, plain, shown } from './text.js';
 import { ago, duration, moment } from './time.js';
-import { Badge, Button, Countdown, Facts, Failure, Field, Loading, PageHead, Resource, STATES, notify, useAction } from './ui.js';
+import {
+  Badge,
+  Button,
+  Countdown,
+  Facts,
+  Failure,
+  Field,
+  Loading,
+  PageHead,
+  Resource,
+  STATES,
+  notify,
+  useAction,
+} from './ui.js';
 import { unusualOf } from './unusual.js';
 
 const HISTORY = 5;
@@ -42,11 +55,14 @@ const ForMe = createContext();
 
 /** Loads the requests and reviews that wait for the user once, for all components. They are undefined while loading. */
 export function WithWaiting({ me, children }) {
-  const groups = useGroups(me), reviews = useReviews(me, groups);
+  const groups = useGroups(me),
+    reviews = useReviews(me, groups);
   const filter = hasRole(me, 'approver') ? { states: ['PENDING'] } : null;
   const { grants, isComplete, error } = useGrants(filter, grant => grant.state === 'PENDING');
   const waiting = useMemo(
-    () => (groups && isComplete ? inTurns(grants.filter(grant => waitsFor(grant, me, groups)).reverse()) : undefined), [grants, isComplete, me, `${groups}`]);
+    () => (groups && isComplete ? inTurns(grants.filter(grant => waitsFor(grant, me, groups)).reverse()) : undefined),
+    [grants, isComplete, me, `${groups}`],
+  );
   return html`<${ForMe.Provider} value=${{ waiting, reviews, error }}>${children}<//>`;
 }
 
@@ -55,23 +71,34 @@ export const useWaiting = () => useContext(ForMe);
 // ---- One request
 
 export function OneRequest({ id }) {
-  const me = useValue(info), groups = useGroups(me), { waiting = [] } = useWaiting();
+  const me = useValue(info),
+    groups = useGroups(me),
+    { waiting = [] } = useWaiting();
   const { grant, extendedBy, error } = useGrant(id);
-  const description = useRule(grant ?? {}), isForMe = grant && waitsFor(grant, me, groups);
-  const unusual = isForMe ? unusualOf(grant, me, waiting.filter(each => each.requester === grant.requester).length) : [];
-  const state = grant && html`<${Badge} tone=${grant.state === 'ACTIVE' ? 'accent' : 'plain'}>${STATES[grant.state]}<//>`;
+  const description = useRule(grant ?? {}),
+    isForMe = grant && waitsFor(grant, me, groups);
+  const unusual = isForMe
+    ? unusualOf(grant, me, waiting.filter(each => each.requester === grant.requester).length)
+    : [];
+  const state =
+    grant && html`<${Badge} tone=${grant.state === 'ACTIVE' ? 'accent' : 'plain'}>${STATES[grant.state]}<//>`;
   return html`
     <${PageHead} title=${grant && grant.state !== 'PENDING' ? 'Grant' : 'Request'} lead=${state} />
     <${Failure} error=${error} />
     ${error?.code === 'not_found' && html`<p><a class="button" href=${link('evidence', id)}>Search the audit log</a></p>`}
     ${!grant && !error && html`<${Loading} />`}
-    ${grant && html`
+    ${
+      grant &&
+      html`
       <div class="card">
         <${RequestDetails} grant=${grant} description=${description} unusual=${unusual} />
-        ${isForMe
-    ? html`<${Decision} grant=${grant} />`
-    : html`<${Outcome} grant=${grant} extendedBy=${extendedBy} me=${me} />`}
-      </div>`}`;
+        ${
+          isForMe
+            ? html`<${Decision} grant=${grant} />`
+            : html`<${Outcome} grant=${grant} extendedBy=${extendedBy} me=${me} />`
+        }
+      </div>`
+    }`;
 }
 
 function Outcome({ grant, extendedBy, me }) {
@@ -109,7 +136,7 @@ function useRule(grant) {
 /** Shows the outcome of a request that is no longer waiting. */
 export function Decided({ id }) {
   const { grant } = useGrant(id);
-  return html`<${Badge}>${grant && awaitsLogin(grant) ? 'Approved' : OUTCOMES[grant?.state] ?? 'Decided'}<//>`;
+  return html`<${Badge}>${grant && awaitsLogin(grant) ? 'Approved' : (OUTCOMES[grant?.state] ?? 'Decided')}<//>`;
 }
 
 /**
@@ -129,22 +156,51 @@ export function RequestDetails({ grant, description, unusual, isOver = false }) 
     ['Bound to', grant.binding?.networks?.length > 0 && shown(grant.binding.networks.join(', '))],
     ['Extends', grant.extends && html`<a href=${link('request', grant.extends)}>another grant</a>`],
     ['Rule description', description && shown(description)],
-    ['Rule', grant.policy ? html`${shown(grant.rule)}<span class="soft"> of ${shown(grant.policy)}</span>` : 'none: no policy exists'],
-    ['Requested', html`${ago(grant.requested_ms)}${isPending && html`<span class="soft">, times out ${moment(grant.pending_until_ms)}</span>`}`],
-    ['Used', grant.activated_ms > 0 && (grant.times_used ? html`${count(grant.times_used, 'time')}, last ${ago(grant.last_use_ms)}` : 'no use on record')],
+    [
+      'Rule',
+      grant.policy
+        ? html`${shown(grant.rule)}<span class="soft"> of ${shown(grant.policy)}</span>`
+        : 'none: no policy exists',
+    ],
+    [
+      'Requested',
+      html`${ago(grant.requested_ms)}${isPending && html`<span class="soft">, times out ${moment(grant.pending_until_ms)}</span>`}`,
+    ],
+    [
+      'Used',
+      grant.activated_ms > 0 &&
+        (grant.times_used
+          ? html`${count(grant.times_used, 'time')}, last ${ago(grant.last_use_ms)}`
+          : 'no use on record'),
+    ],
     ['Emergency', grant.break_glass && 'yes; reviewed afterwards'],
-    ['Manual approval', grant.needs_manual_approval && unusual.length === 0 && (grant.manual_approval_reason ? shown(grant.manual_approval_reason) : 'required because of many recent requests')],
+    [
+      'Manual approval',
+      grant.needs_manual_approval &&
+        unusual.length === 0 &&
+        (grant.manual_approval_reason
+          ? shown(grant.manual_approval_reason)
+          : 'required because of many recent requests'),
+    ],
   ];
   return html`
     <div class="access-head">
       <h2><b>${person(grant.requester)}</b> <span class="soft">${isPending ? 'requests' : 'requested'}</span>
         ${' '}<a href=${link('request', grant.id)}>${shown(grant.resource)}</a></h2>
-      ${isOver ? html`<${Decided} id=${grant.id} />`
-    : grant.state === 'ACTIVE' ? html`<${Countdown} until=${grant.deadline_ms} />` : html`<b>${duration(grant.duration_ms)}</b>`}
+      ${
+        isOver
+          ? html`<${Decided} id=${grant.id} />`
+          : grant.state === 'ACTIVE'
+            ? html`<${Countdown} until=${grant.deadline_ms} />`
+            : html`<b>${duration(grant.duration_ms)}</b>`
+      }
     </div>
     <blockquote>${shown(grant.justification)}</blockquote>
-    ${unusual.length > 0 && html`
-      <ul class="unusual" aria-label="Why this request is unusual">${unusual.map(([word, sentence]) => html`<li><b>${word}.</b> ${sentence}</li>`)}</ul>`}
+    ${
+      unusual.length > 0 &&
+      html`
+      <ul class="unusual" aria-label="Why this request is unusual">${unusual.map(([word, sentence]) => html`<li><b>${word}.</b> ${sentence}</li>`)}</ul>`
+    }
     <${Facts} of=${facts} />
     ${(!grant.automatic || awaitsLogin(grant)) && html`<${Steps} grant=${grant} />`}`;
 }
@@ -164,8 +220,12 @@ export function Decision({ grant, isOver = false }) {
     const response = await change(method, { grant_id: grant.id, comment }).catch(reportAlreadyDecided);
     if (response) notify(outcomeOf(response.grant));
   };
-  const approved = after => (awaitsLogin(after) ? 'Approved. Access starts when the user logs in for the first time'
-    : after.state === 'PENDING' ? 'Approved. More approvals are required' : 'Approved. Access starts now');
+  const approved = after =>
+    awaitsLogin(after)
+      ? 'Approved. Access starts when the user logs in for the first time'
+      : after.state === 'PENDING'
+        ? 'Approved. More approvals are required'
+        : 'Approved. Access starts now';
   const approve = useAction(() => decide('Grants/Approve', approved));
   const deny = useAction(() => decide('Grants/Deny', () => 'Denied'));
   return html`
@@ -200,9 +260,11 @@ function Others({ name, besides }) {
   if (others.length === 0) return html`<p class="soft">No other grants.</p>`;
   return html`
     <p class="soft">${count(others.length, 'other grant')}${denied > 0 && `, ${denied.toLocaleString('en')} of them denied`}</p>
-    <ul class="rows">${others.slice(0, HISTORY).map(grant => html`
+    <ul class="rows">${others.slice(0, HISTORY).map(
+      grant => html`
       <li key=${grant.id}>
         <span class="row-main"><${Resource} grant=${grant} /></span>
         <span class="soft">${ago(grant.requested_ms)}</span><${Badge}>${STATES[grant.state]}<//>
-      </li>`)}</ul>`;
+      </li>`,
+    )}</ul>`;
 }

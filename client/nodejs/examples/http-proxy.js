@@ -11,7 +11,12 @@ const [listen, target] = process.argv.slice(2).map((address) => new URL(`http://
 
 async function forward(request, response, { signal }) {
   delete request.headers.upgrade; // If the target switched protocols, the event "response" would never occur.
-  const upstream = http.request(target, { path: request.url, method: request.method, headers: request.headers, signal });
+  const upstream = http.request(target, {
+    path: request.url,
+    method: request.method,
+    headers: request.headers,
+    signal,
+  });
   request.pipe(upstream.on("error", () => response.destroy()));
   const [result] = await once(upstream, "response");
   await pipeline(result, response.writeHead(result.statusCode, result.headers));

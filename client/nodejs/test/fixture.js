@@ -16,7 +16,11 @@ export const pkiFile = (name) => `${pki}/${name}`;
 
 export function lapse(user, ...args) {
   const env = { ...process.env, LAPSE_CERTIFICATE: pkiFile(`${user}.pem`), LAPSE_KEY: pkiFile(`${user}.key`) };
-  return new Promise((resolve) => execFile("lapse", args, { env }, (error, stdout) => resolve({ code: error ? error.code : 0, output: stdout.trim() })));
+  return new Promise((resolve) =>
+    execFile("lapse", args, { env }, (error, stdout) =>
+      resolve({ code: error ? error.code : 0, output: stdout.trim() }),
+    ),
+  );
 }
 
 // Retries until the condition holds. The caller of the tests limits the time.
@@ -28,12 +32,29 @@ export async function eventually(condition) {
 export async function withFixture(body) {
   const program = `node-${++sequence}`;
   const access = { subject: "user:dev1", resource: `web/${program}`, action: "read" };
-  const request = ["--resource", access.resource, "--action", "read", "--duration", "1h", "--reason", "test", "--output", "id"];
+  const request = [
+    "--resource",
+    access.resource,
+    "--action",
+    "read",
+    "--duration",
+    "1h",
+    "--reason",
+    "test",
+    "--output",
+    "id",
+  ];
   const { output: grant } = await lapse("dev1", "request", ...request);
   assert.equal((await lapse("oncall", "approve", grant)).code, 0);
   const agent = await connect({ program });
   const servers = [];
-  const waitAllowed = (access) => eventually(() => agent.begin(access).then((session) => (session.close(), true), () => false));
+  const waitAllowed = (access) =>
+    eventually(() =>
+      agent.begin(access).then(
+        (session) => (session.close(), true),
+        () => false,
+      ),
+    );
   const revoke = async () => (await lapse("oncall", "revoke", grant, "--reason", "laptop lost")).code;
   const listen = async (server) => {
     servers.push(server);

@@ -17,7 +17,10 @@ const EXIT_EXPOSED = 5; // The exit code of `lapse revoke` if a session is still
 const REQUEST = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
 const UPGRADE = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
 
-const credentials = (name) => ({ cert: readFileSync(pkiFile(`${name}.pem`)), key: readFileSync(pkiFile(`${name}.key`)) });
+const credentials = (name) => ({
+  cert: readFileSync(pkiFile(`${name}.pem`)),
+  key: readFileSync(pkiFile(`${name}.key`)),
+});
 
 // Sends a request, and returns the socket and the first data that it receives.
 async function send(port, request) {
@@ -69,7 +72,12 @@ test("an upgraded connection is closed before the revocation returns", () =>
 
 test("a TLS connection is reset", () =>
   withFixture(async ({ agent, access, revoke, listen }) => {
-    const port = await listen(tls.createServer(credentials("node1"), protectConnections(agent, access, (socket) => socket.write("ready"))));
+    const port = await listen(
+      tls.createServer(
+        credentials("node1"),
+        protectConnections(agent, access, (socket) => socket.write("ready")),
+      ),
+    );
     const socket = tls.connect({ host: "127.0.0.1", port, rejectUnauthorized: false });
     await once(socket, "data");
     const closed = assert.rejects(once(socket, "close"), { code: "ECONNRESET" });
@@ -79,9 +87,13 @@ test("a TLS connection is reset", () =>
 
 test("a token identifies the client", () =>
   withFixture(async ({ agent, access: { resource, action }, grant, waitAllowed, revoke, listen }) => {
-    const listener = protectRequests(agent, () => ({ resource, action }), (request, response, session) => {
-      response.end(`${session.subject} [${request.headers.authorization ?? ""}]`);
-    });
+    const listener = protectRequests(
+      agent,
+      () => ({ resource, action }),
+      (request, response, session) => {
+        response.end(`${session.subject} [${request.headers.authorization ?? ""}]`);
+      },
+    );
     const port = await listen(http.createServer(listener));
     const getWith = (token) => get(port, { headers: { Authorization: `Bearer ${token}` } });
     const { output: token } = await lapse("dev1", "token", grant);
@@ -95,8 +107,13 @@ test("a token identifies the client", () =>
 
 test("only a verified certificate identifies the client", () =>
   withFixture(async ({ agent, access: { resource, action }, listen }) => {
-    const listener = protectRequests(agent, { resource, action }, (request, response, session) => response.end(session.subject));
-    const serve = (ca) => listen(https.createServer({ ...credentials("node1"), ca, requestCert: true, rejectUnauthorized: false }, listener));
+    const listener = protectRequests(agent, { resource, action }, (request, response, session) =>
+      response.end(session.subject),
+    );
+    const serve = (ca) =>
+      listen(
+        https.createServer({ ...credentials("node1"), ca, requestCert: true, rejectUnauthorized: false }, listener),
+      );
     const client = { ...credentials("dev1"), rejectUnauthorized: false, agent: new https.Agent({ keepAlive: true }) };
     const trusting = await serve(readFileSync(pkiFile("ca.pem")));
     assert.match(await get(trusting, client), /^200 spiffe:.*\/user\/dev1$/);
@@ -135,17 +152,29 @@ test("a request body that outlives its response is terminated", () =>
 test("a session is over when its request and its response are complete", () =>
   withFixture(async ({ agent, access, revoke, listen }) => {
     const sockets = [];
-    const listener = protectRequests(agent, access, (request, response) => sockets.push(request.socket) && response.end());
+    const listener = protectRequests(
+      agent,
+      access,
+      (request, response) => sockets.push(request.socket) && response.end(),
+    );
     const port = await listen(http.createServer({ keepAliveTimeout: 0 }, listener));
     await send(port, REQUEST);
     await send(port, "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 6\r\n\r\nunread");
     assert.equal(await revoke(), 0);
-    assert.deepEqual(sockets.map((socket) => socket.destroyed), [false, false]);
+    assert.deepEqual(
+      sockets.map((socket) => socket.destroyed),
+      [false, false],
+    );
   }));
 
 test("an upgrade to another protocol than WebSocket is denied", () =>
   withFixture(async ({ agent, access, listen }) => {
-    const port = await listen(http.createServer().on("upgrade", protectUpgrades(agent, access, (request, socket) => socket.end("ready"))));
+    const port = await listen(
+      http.createServer().on(
+        "upgrade",
+        protectUpgrades(agent, access, (request, socket) => socket.end("ready")),
+      ),
+    );
     for (const protocols of ["h2c", "websocket, h2c", "websocket\r\nUpgrade: h2c"]) {
       assert.match((await send(port, UPGRADE.replace("websocket", protocols)))[1], /^HTTP\/1.1 403 Forbidden\r\n/);
     }
@@ -153,9 +182,21 @@ test("an upgrade to another protocol than WebSocket is denied", () =>
 
 test("a certificate that a client presents in a renegotiation must also be verified", () =>
   withFixture(async ({ agent, access: { resource, action }, listen }) => {
-    const listener = protectRequests(agent, { resource, action }, (request, response, session) => response.end(session.subject));
-    const options = { ...credentials("node1"), ca: readFileSync(pkiFile("ca.pem")), requestCert: true, rejectUnauthorized: false };
+    const listener = protectRequests(agent, { resource, action }, (request, response, session) =>
+      response.end(session.subject),
+    );
+    const options = {
+      ...credentials("node1"),
+      ca: readFileSync(pkiFile("ca.pem")),
+      requestCert: true,
+      rejectUnauthorized: false,
+    };
     const port = await listen(https.createServer(options, listener));
-    const { stdout } = await promisify(execFile)("/usr/bin/python3", ["test/renegotiate.py", port, pkiFile("dev2"), pkiFile("dev1.pem")]);
+    const { stdout } = await promisify(execFile)("/usr/bin/python3", [
+      "test/renegotiate.py",
+      port,
+      pkiFile("dev2"),
+      pkiFile("dev1.pem"),
+    ]);
     assert.match(stdout, /^HTTP\/1.1 401 /);
   }));

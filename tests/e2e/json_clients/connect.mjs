@@ -17,8 +17,15 @@ const transport = createConnectTransport({
 const grants = createClient(schema.getService("lapse.v1.Grants"), transport);
 
 const asked = await grants.request({
-  requestId: "connect", subject: "user:dev1", resource: "db/prod/orders", actions: ["read"], durationMs: 600000n, justification: "look at order 4711",
+  requestId: "connect",
+  subject: "user:dev1",
+  resource: "db/prod/orders",
+  actions: ["read"],
+  durationMs: 600000n,
+  justification: "look at order 4711",
 });
-const refusal = await grants.approve({ requestId: "own", grantId: asked.grant.id }, { timeoutMs: 60000 }).catch((error) => error);
+const refusal = await grants
+  .approve({ requestId: "own", grantId: asked.grant.id }, { timeoutMs: 60000 })
+  .catch((error) => error);
 console.log(JSON.stringify({ id: asked.grant.id, code: refusal.code, message: refusal.rawMessage }));
 process.exit(0); // The open connection would keep the process running.

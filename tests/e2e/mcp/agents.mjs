@@ -3,47 +3,78 @@
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
-const agents = new Map(), running = new Map();
+const agents = new Map(),
+  running = new Map();
 const tell = (what) => console.log(JSON.stringify(what));
 
 async function release(version) {
-  if (version !== "1.x") return { ...(await import("@modelcontextprotocol/client")), ...(await import("@modelcontextprotocol/client/stdio")), asks: "elicitation/create" };
-  const parts = await Promise.all(["client/index", "client/streamableHttp", "client/stdio", "types"].map((part) => import(`@modelcontextprotocol/sdk/${part}.js`)));
+  if (version !== "1.x")
+    return {
+      ...(await import("@modelcontextprotocol/client")),
+      ...(await import("@modelcontextprotocol/client/stdio")),
+      asks: "elicitation/create",
+    };
+  const parts = await Promise.all(
+    ["client/index", "client/streamableHttp", "client/stdio", "types"].map(
+      (part) => import(`@modelcontextprotocol/sdk/${part}.js`),
+    ),
+  );
   return Object.assign({ asks: parts[3].ElicitRequestSchema }, ...parts);
 }
 
 async function fetchWith(files) {
   const { Agent, fetch } = await import("undici");
-  const dispatcher = new Agent({ connect: Object.fromEntries(Object.entries(files).map(([what, path]) => [what, readFileSync(path)])) });
+  const dispatcher = new Agent({
+    connect: Object.fromEntries(Object.entries(files).map(([what, path]) => [what, readFileSync(path)])),
+  });
   return (url, options) => fetch(url, { ...options, dispatcher });
 }
 
 const ORDERS = {
   async connect({ agent, version, url, headers, tls, command, env }) {
     const { Client, StreamableHTTPClientTransport, StdioClientTransport, asks } = await release(version);
-    const client = new Client({ name: "agent", version: "1" }, { capabilities: { elicitation: {} }, ...(version === "new" && { versionNegotiation: { mode: "auto" } }) });
-    const transport = url ? new StreamableHTTPClientTransport(new URL(url), { requestInit: { headers }, ...(tls && { fetch: await fetchWith(tls) }) })
-                          : new StdioClientTransport({ command: command[0], args: command.slice(1), env });
+    const client = new Client(
+      { name: "agent", version: "1" },
+      { capabilities: { elicitation: {} }, ...(version === "new" && { versionNegotiation: { mode: "auto" } }) },
+    );
+    const transport = url
+      ? new StreamableHTTPClientTransport(new URL(url), {
+          requestInit: { headers },
+          ...(tls && { fetch: await fetchWith(tls) }),
+        })
+      : new StdioClientTransport({ command: command[0], args: command.slice(1), env });
     client.setRequestHandler(asks, () => ({ action: "accept", content: { answer: `yes from ${agent}` } }));
     client.fallbackNotificationHandler = async ({ method }) => tell({ agent, heard: method });
     client.onerror = (error) => tell({ agent, heard: `error: ${error.message}` });
     await client.connect(transport, { timeout: 600_000 });
     agents.set(agent, { client, transport, version });
-    return { version: client.getNegotiatedProtocolVersion?.() ?? transport.protocolVersion, session: transport.sessionId, pid: transport.pid };
+    return {
+      version: client.getNegotiatedProtocolVersion?.() ?? transport.protocolVersion,
+      session: transport.sessionId,
+      pid: transport.pid,
+    };
   },
   // Calls `method` of the official Client, such as callTool, listTools, readResource or getPrompt.
   invoke({ id, agent, method, params, timeout_ms }) {
-    const { client, version } = agents.get(agent), cancel = new AbortController();
-    const options = { timeout: timeout_ms, signal: cancel.signal, ...(method === "callTool" && { onprogress: () => tell({ agent, heard: "notifications/progress" }) }) };
+    const { client, version } = agents.get(agent),
+      cancel = new AbortController();
+    const options = {
+      timeout: timeout_ms,
+      signal: cancel.signal,
+      ...(method === "callTool" && { onprogress: () => tell({ agent, heard: "notifications/progress" }) }),
+    };
     running.set(id, cancel);
-    return version === "1.x" && method === "callTool" ? client.callTool(params, undefined, options) : client[method](params, options);
+    return version === "1.x" && method === "callTool"
+      ? client.callTool(params, undefined, options)
+      : client[method](params, options);
   },
   // The agents alternate call by call, and each round starts with a different agent. Returns each agent's latencies of "echo" in milliseconds.
   async time({ names, calls }) {
     const took = names.map(() => []);
     for (let call = 0; call < calls; call++)
       for (let turn = 0; turn < names.length; turn++) {
-        const i = (call + turn) % names.length, began = performance.now();
+        const i = (call + turn) % names.length,
+          began = performance.now();
         const { content } = await agents.get(names[i]).client.callTool({ name: "echo", arguments: { tag: "timed" } });
         took[i].push(performance.now() - began);
         if (content[0].text !== "timed") throw new Error(content[0].text);
@@ -57,7 +88,10 @@ const ORDERS = {
 for await (const line of createInterface({ input: process.stdin })) {
   const order = JSON.parse(line);
   (async () => ORDERS[order.order](order))()
-    .then((result) => tell({ id: order.id, result }), (error) => tell({ id: order.id, error: String(error.message), code: error.code }))
+    .then(
+      (result) => tell({ id: order.id, result }),
+      (error) => tell({ id: order.id, error: String(error.message), code: error.code }),
+    )
     .finally(() => running.delete(order.id));
 }
 await Promise.allSettled([...agents.values()].map(({ client }) => client.close()));
