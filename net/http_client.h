@@ -50,10 +50,11 @@ void http_client_close(struct http_client *client);
 /* Makes `curl` trust only the CA certificates in `ca_file`, or those of the system if it is "". Copies the path. */
 void http_set_ca_file(CURL *curl, const char *ca_file);
 /* Resolves the host of `url` (net/resolver.h), and blocks for at most `timeout_ms`. `*addresses` gets a list for
- * CURLOPT_RESOLVE, which the caller frees. It is NULL on failure, and for a host that is left to libcurl, such as a numeric
- * address. Returns CURLE_OPERATION_TIMEDOUT while the lookup is in progress, or CURLE_COULDNT_RESOLVE_HOST. */
+ * CURLOPT_RESOLVE, which the caller frees. It is NULL on failure, and for a host that is left to libcurl, such as a
+ * numeric address. Returns CURLE_OPERATION_TIMEDOUT while the lookup is in progress, or CURLE_COULDNT_RESOLVE_HOST. */
 CURLcode http_resolve_url(const char *url, uint32_t timeout_ms, struct curl_slist **addresses);
-/* Returns the certificate that the server has presented (borrowed), or NULL. Call it from a callback of the transfer. */
+/* Returns the certificate that the server has presented (borrowed), or NULL. Call it from a callback of the
+ * transfer. */
 struct x509_st *http_client_peer_certificate(const struct http_client *client);
 
 #endif

@@ -55,13 +55,13 @@ struct resolver_request {
     LIST_ENTRY(resolver_request) link;
 };
 
-/* Registers the request. `*wait_ms` holds the caller's timeout, and is set to the time to wait, which may be 0. The caller
- * calls resolver_finish after that time or after `wake`. Returns INVALID_ARGUMENT if `host` is not a valid name, and
- * RESOURCE_EXHAUSTED if too many names are being resolved. */
+/* Registers the request. `*wait_ms` holds the caller's timeout, and is set to the time to wait, which may be 0. The
+ * caller calls resolver_finish after that time or after `wake`. Returns INVALID_ARGUMENT if `host` is not a valid name,
+ * and RESOURCE_EXHAUSTED if too many names are being resolved. */
 lapse_result resolver_begin(struct resolver_request *request, const char *host, uint32_t *wait_ms,
                             struct lapse_error *error) LAPSE_MUST_USE;
-/* Unregisters the request and returns the best known addresses. If there are none, it returns DEADLINE_EXCEEDED while the
- * lookup is in progress, and UNAVAILABLE if the lookup has failed. */
+/* Unregisters the request and returns the best known addresses. If there are none, it returns DEADLINE_EXCEEDED while
+ * the lookup is in progress, and UNAVAILABLE if the lookup has failed. */
 lapse_result resolver_finish(struct resolver_request *request, struct resolver_addresses *addresses,
                              struct lapse_error *error) LAPSE_MUST_USE;
 

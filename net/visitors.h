@@ -42,9 +42,9 @@ void visitors_init(struct visitors *visitors, uint32_t max, uint32_t max_working
 struct visitor *visitors_enter(struct visitors *visitors, int socket, const struct sockaddr *client);
 /* Records activity on the connection, which moves it to the end of the eviction order. */
 void visitors_record_activity(struct visitors *visitors, struct visitor *visitor);
-/* Protects a connection from eviction while a slow response is being prepared, until visitors_record_activity or visitors_leave.
- * Returns false if the connection has been evicted, or if too many responses are in progress in total or for its
- * network. */
+/* Protects a connection from eviction while a slow response is being prepared, until visitors_record_activity or
+ * visitors_leave. Returns false if the connection has been evicted, or if too many responses are in progress in total
+ * or for its network. */
 bool visitors_work(struct visitors *visitors, struct visitor *visitor) LAPSE_MUST_USE;
 /* Returns the hash that identifies the client's source network (net/peer_network.h). */
 uint32_t visitor_network(const struct visitor *visitor);

@@ -1,4 +1,5 @@
-/* A subscriber that uses the client library, so that it leaves a failed node exactly when an application's watch does. */
+/* A subscriber that uses the client library, so that it leaves a failed node exactly when an application's watch
+ * does. */
 #include <stdatomic.h>
 #include <stdlib.h>
 

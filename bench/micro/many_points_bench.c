@@ -297,11 +297,15 @@ static void start_cluster(void)
         lease_leader_set_members(node->leader, ids, NODES, world.now_us);
     }
     elect_leader(&world.nodes[0]);
-    const struct slice operator= slice_str("user:ops");
-    commit_command((struct command){.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("bench"), .first_operator = operator}});
+    const struct slice admin = slice_str("user:ops");
+    commit_command((struct command){.type = COMMAND_INIT,
+                                    .init = {.epoch = 1, .cluster = slice_str("bench"), .first_operator = admin}});
     run_for(TURN_MS);
     for (size_t i = 0; i < ARRAY_LEN(bindings); i++)
-        commit_command((struct command){.type = COMMAND_SET_ROLES, .principal = operator, .set_roles = {.member = slice_str(bindings[i].member), .roles = bindings[i].roles}});
+        commit_command(
+            (struct command){.type = COMMAND_SET_ROLES,
+                             .principal = admin,
+                             .set_roles = {.member = slice_str(bindings[i].member), .roles = bindings[i].roles}});
     run_for(TURN_MS);
 }
 

@@ -1,4 +1,5 @@
-/* The systems with which Lapse is compared. Each is always defined, and `is_installed` reports whether it can be run. */
+/* The systems with which Lapse is compared. Each is always defined, and `is_installed` reports whether it can be
+ * run. */
 #ifndef LAPSE_BENCH_PEERS_KINDS_H
 #define LAPSE_BENCH_PEERS_KINDS_H
 

@@ -62,7 +62,8 @@ static void on_answer(struct peer_link *link, uint32_t number, const struct laps
     struct peer_link_watcher *watcher = of_link(link);
     struct system_watcher *all = watcher->all;
     (void)number;
-    /* A rejected first subscription is retried by on_recheck, because NATS rejects them for a while after a failover. */
+    /* A rejected first subscription is retried by on_recheck, because NATS rejects them for a while after a
+     * failover. */
     if (error != NULL && watcher->is_subscribed)
         peer_link_break(link, error->code, "%s", error->message);
     if (error == NULL)

@@ -1,5 +1,5 @@
-/* The user causes the faults, at times that the benchmark does not know. It therefore revokes at a fixed rate, polls for
- * the leader, and finds the incidents afterwards: the periods in which revocations were much slower than usual. */
+/* The user causes the faults, at times that the benchmark does not know. It therefore revokes at a fixed rate, polls
+ * for the leader, and finds the incidents afterwards: the periods in which revocations were much slower than usual. */
 #include "bench/scenarios/failover_others.h"
 
 #include <stdlib.h>

@@ -2,9 +2,9 @@
  *
  *   due --> committed --> last subscriber --> last permit --> enforced
  *
- * A subscriber starts at each node, if the system has them. With --until enforced, guards with open sessions start at each node, too
- * (bench/lapse/guarded.h), and each Revoke call returns only when its revocation is enforced. The commit is then
- * observed through the first subscriber that receives the event. */
+ * A subscriber starts at each node, if the system has them. With --until enforced, guards with open sessions start at
+ * each node, too (bench/lapse/guarded.h), and each Revoke call returns only when its revocation is enforced. The commit
+ * is then observed through the first subscriber that receives the event. */
 #ifndef LAPSE_BENCH_SCENARIOS_REVOCATIONS_H
 #define LAPSE_BENCH_SCENARIOS_REVOCATIONS_H
 

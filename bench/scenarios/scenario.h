@@ -69,7 +69,8 @@ extern const struct scenario command_report, command_setup, command_teardown;
 lapse_result bench_start_system(struct bench *bench, struct lapse_error *error) LAPSE_MUST_USE;
 /* Stops the system, if there is one. */
 void bench_stop_system(struct bench *bench);
-/* Runs the scenario into a new bench->report, which the caller frees. After a failure the report is marked as partial. */
+/* Runs the scenario into a new bench->report, which the caller frees. After a failure the report is marked as
+ * partial. */
 lapse_result bench_run_scenario(struct bench *bench, const struct scenario *scenario,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -1,7 +1,7 @@
 /* Holds access while a command runs: requests a grant, waits for the decision, watches the grant, and releases it.
  *
- * These functions run in the supervisor process (client/lib/program/supervisor.h), whose signals interrupt the wait. They
- * report on standard error. */
+ * These functions run in the supervisor process (client/lib/program/supervisor.h), whose signals interrupt the wait.
+ * They report on standard error. */
 #ifndef LAPSE_CLIENT_CLI_ACCESS_H
 #define LAPSE_CLIENT_CLI_ACCESS_H
 

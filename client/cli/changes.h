@@ -1,4 +1,5 @@
-/* Computes the changes that make a cluster match a folder, for lapse diff, apply and export (docs/guides/access-as-files.md).
+/* Computes the changes that make a cluster match a folder, for lapse diff, apply and export
+ * (docs/guides/access-as-files.md).
  *
  *   folder, cluster --> changes_find() --> changes, in an order in which they can be applied --> changes_send()
  */

@@ -127,7 +127,8 @@ enum cli_output cli_output(const struct cli *cli);
 
 /* Connects `cli->client`, and keeps a login renewed until cli_disconnect. Prints any error and returns an exit code. */
 int cli_connect(struct cli *cli);
-/* Creates the user's cache directory for Lapse, and writes its path. Returns false if the user has no home directory. */
+/* Creates the user's cache directory for Lapse, and writes its path. Returns false if the user has no home
+ * directory. */
 bool cli_cache_directory(char directory[CLI_CACHE_PATH_SIZE]);
 /* Returns the file that stores the membership of this command's cluster, or NULL. `cli` owns the string. */
 const char *cli_membership_file(struct cli *cli);
@@ -161,8 +162,8 @@ bool cli_print_completion(FILE *out, const char *shell);
 /* ---- exit.c */
 
 int cli_exit_code(enum lapse_code code);
-/* Records the last call for cli_fail and output_json_response. It is a callback for lapse_client_set_call_observer, whose
- * `arg` is the `struct cli`. */
+/* Records the last call for cli_fail and output_json_response. It is a callback for lapse_client_set_call_observer,
+ * whose `arg` is the `struct cli`. */
 void cli_note_call(void *arg, const struct lapse_call_info *end);
 /* Returns the request ID of the last call, or "" if there was none. */
 const char *cli_request_id(void);

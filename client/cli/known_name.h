@@ -12,9 +12,9 @@
  * to `canonical`. Otherwise prints an error with the most similar names, and returns CLI_NO_MATCH. */
 int known_name_check(struct cli *cli, enum lapse_lock_kind kind, const char *name, char canonical[CLI_TARGET_SIZE]);
 
-/* Like known_name_check, for a member that is to receive roles. A principal may receive roles before its first login, so an
- * unknown name is only reported. A prefix must match a principal, unless --yes is given. An unknown group is always
- * reported, because a typing error would otherwise go unnoticed. */
+/* Like known_name_check, for a member that is to receive roles. A principal may receive roles before its first login,
+ * so an unknown name is only reported. A prefix must match a principal, unless --yes is given. An unknown group is
+ * always reported, because a typing error would otherwise go unnoticed. */
 int known_name_check_member(struct cli *cli, const char *member);
 /* Prints a note if `name` does not exist. */
 void known_name_warn(struct cli *cli, enum lapse_lock_kind kind, const char *name);

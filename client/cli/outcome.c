@@ -104,7 +104,8 @@ static lapse_result refresh_view(const struct outcome *outcome, uint64_t id, str
     return result;
 }
 
-/* Polls while `is_worth_waiting` holds. A failed query does not end the wait, and cannot turn the outcome into success. */
+/* Polls while `is_worth_waiting` holds. A failed query does not end the wait, and cannot turn the outcome into
+ * success. */
 static void poll_until(struct outcome *outcome, int64_t deadline_ms,
                        bool (*is_worth_waiting)(const struct lapse_barrier_view *view))
 {

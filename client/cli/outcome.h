@@ -26,9 +26,11 @@ struct outcome {
 /* Initializes `outcome` for a command with UNTIL_FLAG. Sets `*request_id` if it is NULL. Prints any usage error and
  * returns an exit code. */
 int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request_id);
-/* Returns true if the call must be sent again; it has changed `*wait`. If the retry failed, it restores the first error. */
+/* Returns true if the call must be sent again; it has changed `*wait`. If the retry failed, it restores the first
+ * error. */
 bool outcome_retries(struct outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait);
-/* Waits for exposures to be resolved, with --wait or if a restarted point is about to resolve them. Updates `barrier`. */
+/* Waits for exposures to be resolved, with --wait or if a restarted point is about to resolve them. Updates
+ * `barrier`. */
 void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier);
 /* Returns whether all points of the awaited barrier are check-only. Such points have no sessions or tool calls to
  * report. */

@@ -9,9 +9,11 @@
 
 /* Prints one finding of a check. `arg` is the `struct cli`. */
 void check_print_fault(void *arg, const char *where, const char *fault);
-/* Prints `success` if there was no fault, and returns the exit code. A fault is a result, so no error message is printed. */
+/* Prints `success` if there was no fault, and returns the exit code. A fault is a result, so no error message is
+ * printed. */
 int check_finish(const struct cli *cli, uint32_t n_faults, const char *success);
-/* Returns whether the command has to read the file of --config. Otherwise it prints `example` or a usage error, and sets `*code`. */
+/* Returns whether the command has to read the file of --config. Otherwise it prints `example` or a usage error, and
+ * sets `*code`. */
 bool check_has_file(const struct cli *cli, const char *example, int *code);
 
 #endif

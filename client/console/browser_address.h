@@ -20,8 +20,8 @@ struct browser_address {
 /* Validates a comma-separated list of addresses and networks, which may be NULL or empty. Returns INVALID_ARGUMENT. */
 lapse_result browser_address_validate_proxies(const char *proxies, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Determines the address of the request's browser. Returns FAILED_PRECONDITION if the request did not come from a listed
- * proxy, or if the proxy sent no valid address. `error` may be NULL. */
+/* Determines the address of the request's browser. Returns FAILED_PRECONDITION if the request did not come from a
+ * listed proxy, or if the proxy sent no valid address. `error` may be NULL. */
 lapse_result browser_address_read(const struct exchange *exchange, struct browser_address *address,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -87,8 +87,8 @@ static lapse_result set_token(struct connect *connect, struct lapse_error *error
 
 /* --- The connection settings -------------------------------------------------------------------------------------- */
 
-/* Returns a new string with the CA certificates that can issue server certificates, or NULL if there is none. This omits
- * the login CA, which a database client does not need, and whose name constraints Java cannot parse. */
+/* Returns a new string with the CA certificates that can issue server certificates, or NULL if there is none. This
+ * omits the login CA, which a database client does not need, and whose name constraints Java cannot parse. */
 static json_t *select_server_cas(const struct buf *pem)
 {
     BIO *in = pem_bio(pem), *out = BIO_new(BIO_s_mem());

@@ -6,9 +6,9 @@
  *   lapse_NAME_async(client, args, timeout_ms, callback, arg, call, error)
  *
  * It returns at once. It fails only with INVALID_ARGUMENT, RESOURCE_EXHAUSTED (calls_max) or CANCELLED (the client is
- * being freed), and then does not invoke `callback`. Otherwise `callback` runs exactly once, with a result that is valid
- * until it returns, or with NULL and an error. If `call` is not NULL, it receives a handle that the caller must pass to
- * lapse_call_free. */
+ * being freed), and then does not invoke `callback`. Otherwise `callback` runs exactly once, with a result that is
+ * valid until it returns, or with NULL and an error. If `call` is not NULL, it receives a handle that the caller must
+ * pass to lapse_call_free. */
 #ifndef LAPSE_CLIENT_LIB_API_H
 #define LAPSE_CLIENT_LIB_API_H
 
@@ -57,14 +57,14 @@ struct lapse_audit_callbacks {
 };
 
 /* Streams audit records in revision order, each once, with the signed heads between them. After a change of node, the
- * stream resumes after the last record. With a `from_revision` of 0, records written during a change of node are missed:
- * pass the revision of lapse_audit_head plus 1 instead. */
+ * stream resumes after the last record. With a `from_revision` of 0, records written during a change of node are
+ * missed: pass the revision of lapse_audit_head plus 1 instead. */
 lapse_result lapse_audit_tail(struct lapse_client *client, const struct lapse_audit_tail_args *args,
                               uint32_t timeout_ms, const struct lapse_audit_callbacks *callbacks, void *arg,
                               struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Streams the records of one grant, its revocation, its sessions and its review in revision order, followed by the newest
- * signed head. Returns NOT_FOUND for an unknown grant. */
+/* Streams the records of one grant, its revocation, its sessions and its review in revision order, followed by the
+ * newest signed head. Returns NOT_FOUND for an unknown grant. */
 lapse_result lapse_audit_evidence(struct lapse_client *client, const struct lapse_evidence_args *args,
                                   uint32_t timeout_ms, const struct lapse_audit_callbacks *callbacks, void *arg,
                                   struct lapse_error *error) LAPSE_MUST_USE;

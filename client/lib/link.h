@@ -71,8 +71,8 @@ void link_renew(struct link *link);
 /* Makes this a guard's link: it uses only nodes that are known to be members, and receives the membership through
  * link_apply_membership. Call it before the first connection. */
 void link_confirm_nodes(struct link *link);
-/* Accepts an encoded lapse.v1.Membership from the node of this connection, and calls on_membership. Fails if the message
- * is malformed, or if the node itself was removed. */
+/* Accepts an encoded lapse.v1.Membership from the node of this connection, and calls on_membership. Fails if the
+ * message is malformed, or if the node itself was removed. */
 lapse_result link_apply_membership(struct link_connection *connection, struct slice bytes,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the newest known membership, which the link owns. It has no nodes before the link has learned any. */

@@ -174,7 +174,8 @@ void link_standby_schedule(struct link *link);
 /* Updates the standby state. Call it when the standby connection has opened, or another connection has opened or become
  * the current one. */
 void link_standby_update(struct link *link);
-/* Makes an open standby connection the current one, if its node has not failed in this round. Returns whether it did. */
+/* Makes an open standby connection the current one, if its node has not failed in this round. Returns whether it
+ * did. */
 bool link_standby_promote(struct link *link);
 /* Closes the standby connection when the link is idle, so that the next call goes to the nearest node. A guard keeps
  * its standby connection, because it is only waiting for its reconnect delay. */

@@ -1,5 +1,5 @@
-/* Demonstrates the life cycle of three grants: one is denied, one is cancelled, and one is approved, used, extended and completed.
- * It acts as a requester, an approver and an enforcer, with the certificates that `lapsed --dev` creates.
+/* Demonstrates the life cycle of three grants: one is denied, one is cancelled, and one is approved, used, extended and
+ * completed. It acts as a requester, an approver and an enforcer, with the certificates that `lapsed --dev` creates.
  *
  *   cc grants.c $(pkg-config --cflags --libs lapse) -o grants
  *   LAPSE_ENDPOINTS=... LAPSE_CA_FILE=... ./grants PKI-DIRECTORY */

@@ -111,7 +111,8 @@ static lapse_result check_issued(const struct pki_authority *authority, X509_CRL
     return lapse_ok();
 }
 
-/* Writes `list` in place of the CA's previous CRL, then the other CRLs, then the certificates in their original order. */
+/* Writes `list` in place of the CA's previous CRL, then the other CRLs, then the certificates in their original
+ * order. */
 static bool write_ca_file(BIO *bio, const struct pki_authority *authority, X509_CRL *list, STACK_OF(X509_INFO) * all)
 {
     bool done = PEM_write_bio_X509_CRL(bio, list) == 1;

@@ -20,8 +20,8 @@ struct validity certificate_validity(const X509 *certificate);
 void certificate_key_sha256(EVP_PKEY *key, uint8_t digest[32]);
 /* Extracts DOMAIN from a CA's URI SAN spiffe://DOMAIN. Returns false if there is no such name. */
 bool certificate_authority_domain(const X509 *authority, char domain[LIMIT_PRINCIPAL + 1]);
-/* For a TLS context that another library has configured: in addition to a valid chain, the server must have the identity
- * of a node of the trust domain. `domain` must stay valid until the handshake completes. */
+/* For a TLS context that another library has configured: in addition to a valid chain, the server must have the
+ * identity of a node of the trust domain. `domain` must stay valid until the handshake completes. */
 void certificate_require_node(SSL_CTX *context, const char *domain);
 /* Returns the ID of the node that a leaf certificate names, or 0. It does not verify the certificate. */
 uint64_t certificate_node_id(X509 *leaf);
@@ -37,8 +37,8 @@ int64_t certificate_login_end(const X509 *certificate);
 /* The start of the common name of a login signer (a node's intermediate CA), which the node's ID follows. The login CA
  * has signed the name, so a node cannot choose it. */
 #define CERTIFICATE_SIGNER_NAME "Lapse login signer of node "
-/* Returns the node ID in the name of a login signer, or 0 for any other name. Pass the subject of a signer, or the issuer
- * of a login's certificate. */
+/* Returns the node ID in the name of a login signer, or 0 for any other name. Pass the subject of a signer, or the
+ * issuer of a login's certificate. */
 uint64_t certificate_signer_node(const X509_NAME *name);
 
 #endif

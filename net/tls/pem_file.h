@@ -8,8 +8,8 @@
 #include "base/bytes.h"
 
 /* Reads a file of at most LIMIT_TLS_FILE bytes into `out`, which the caller frees even on failure. With `secret`, the
- * file must satisfy file_is_private, except that root may share its files with any group. Returns INVALID_ARGUMENT on any
- * failure. */
+ * file must satisfy file_is_private, except that root may share its files with any group. Returns INVALID_ARGUMENT on
+ * any failure. */
 lapse_result pem_file_read(const char *path, bool secret, struct buf *out, struct lapse_error *error) LAPSE_MUST_USE;
 /* Reads a private key, with the checks for a secret file; the caller frees it. Fails with INVALID_ARGUMENT. */
 lapse_result pem_file_key(const char *path, EVP_PKEY **key, struct lapse_error *error) LAPSE_MUST_USE;

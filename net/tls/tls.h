@@ -143,8 +143,8 @@ void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg)
  * than the default, and does nothing unless `stream` is an open TLS stream. */
 void tls_stream_probe_after(struct stream *stream, uint32_t ms);
 
-/* Returns the socket, for queries to the kernel. The stream still owns it. While the stream connects, this is the socket of
- * the oldest attempt in progress. While it resolves a name, this is -1. */
+/* Returns the socket, for queries to the kernel. The stream still owns it. While the stream connects, this is the
+ * socket of the oldest attempt in progress. While it resolves a name, this is -1. */
 int tls_stream_socket(const struct stream *stream);
 
 /* Marks the peer of an open, accepted stream as known. The stream no longer counts against `pending_max`, and the owner

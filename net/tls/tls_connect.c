@@ -1,9 +1,9 @@
 /* Establishes the TCP connection of an outgoing stream. The name is resolved first (net/resolver.h). Its addresses are
- * then tried in parallel, as in RFC 8305: the next attempt starts after ATTEMPT_DELAY_MS, or as soon as an attempt fails.
- * The first socket that connects becomes the stream's socket, and the others are closed.
+ * then tried in parallel, as in RFC 8305: the next attempt starts after ATTEMPT_DELAY_MS, or as soon as an attempt
+ * fails. The first socket that connects becomes the stream's socket, and the others are closed.
  *
- * The stream's phase deadline is the only timer. It ends the wait for the resolver, starts the next attempt, and finally
- * fails the stream when the last attempt has had the full connect timeout. */
+ * The stream's phase deadline is the only timer. It ends the wait for the resolver, starts the next attempt, and
+ * finally fails the stream when the last attempt has had the full connect timeout. */
 #include "net/tls/tls_internal.h"
 
 #include <errno.h>

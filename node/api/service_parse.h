@@ -58,8 +58,8 @@ lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,
                         struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns how long a call waits for a barrier. `timeout_ms` is the call's total timeout, and `open_ended` means that
- * its caller set no deadline. `requested_ms` is the requested wait, or 0 for the maximum. The wait ends shortly before the
- * call's deadline, so that the caller learns which points are still missing. */
+ * its caller set no deadline. `requested_ms` is the requested wait, or 0 for the maximum. The wait ends shortly before
+ * the call's deadline, so that the caller learns which points are still missing. */
 int64_t revoke_wait_ms(int64_t timeout_ms, bool open_ended, uint32_t requested_ms);
 
 #endif

@@ -69,8 +69,8 @@ void audit_set_keep(struct audit *audit, int64_t keep_ms, uint64_t keep_bytes);
 
 /* --- Functions for the core loop ---------------------------------------------------------------------------------- */
 
-/* Adds the event at `log_position`, which must directly follow the previous one. Its bytes are in `holder`, which is retained
- * until they are written. audit_flush passes it to the writer. */
+/* Adds the event at `log_position`, which must directly follow the previous one. Its bytes are in `holder`, which is
+ * retained until they are written. audit_flush passes it to the writer. */
 void audit_event(struct audit *audit, const struct audit_position *log_position, struct blob *holder,
                  struct slice event);
 /* Passes the added events to the writer. Never blocks. Returns false if it passed nothing, so call it again soon. */

@@ -161,8 +161,8 @@ struct core_call {
 
     /* The request. `op` selects the member. */
     union {
-        struct core_scan
-            scan; /* LIST, POINTS, FIND_POINTS, SESSIONS, OBJECTS, SCAN, SCAN_LOCKS, WATCH_OPEN, GUARD_OPEN, AUDIT_OPEN */
+        /* LIST, POINTS, FIND_POINTS, SESSIONS, OBJECTS, SCAN, SCAN_LOCKS, WATCH_OPEN, GUARD_OPEN, AUDIT_OPEN */
+        struct core_scan scan;
         struct grant_query check; /* CHECK */
         struct core_explain explain;
         struct core_preview preview;

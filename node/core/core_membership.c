@@ -1,5 +1,5 @@
-/* The membership that clients learn (docs/concepts/node-discovery.md): the applied Raft configuration, with the client endpoint that
- * each member has advertised on its peer connection. */
+/* The membership that clients learn (docs/concepts/node-discovery.md): the applied Raft configuration, with the client
+ * endpoint that each member has advertised on its peer connection. */
 #include <stdio.h>
 
 #include "base/check.h"

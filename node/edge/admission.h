@@ -37,8 +37,8 @@ void admission_set_limits(struct admission *admission, const struct admission_li
 /* Counts a connection after its handshake. Release it with admission_leave. */
 struct admission_entry *admission_enter(struct admission *admission, const char *principal);
 void admission_leave(struct admission *admission, struct admission_entry *entry);
-/* Changes a connection's slot `*slot_kind` to `wanted`. If no such slot is free, returns RESOURCE_EXHAUSTED with a message
- * that names the limit, and the connection keeps its slot. SLOT_NONE always succeeds, and must be set before a
+/* Changes a connection's slot `*slot_kind` to `wanted`. If no such slot is free, returns RESOURCE_EXHAUSTED with a
+ * message that names the limit, and the connection keeps its slot. SLOT_NONE always succeeds, and must be set before a
  * connection leaves. */
 lapse_result admission_take_slot(struct admission *admission, struct admission_entry *entry, enum slot_kind *slot_kind,
                                  enum slot_kind wanted, struct lapse_error *error) LAPSE_MUST_USE;

@@ -15,7 +15,8 @@
 /* Maximum delay of a principal after one call. The cap is needed because a call's measured duration includes any time
  * for which the thread was descheduled. */
 #define PACED_QUEUE_DELAY_US_MAX (100 * 1000ll)
-/* A delay up to this length is deferred and added to the next one, because timers have a resolution of a millisecond. */
+/* A delay up to this length is deferred and added to the next one, because timers have a resolution of a
+ * millisecond. */
 #define PACED_QUEUE_SLACK_US 1000
 /* Owners (see fair_queue_owner) that are equal modulo this number share their delay and their quota. */
 #define PACED_QUEUE_SLOTS 1024u

@@ -55,8 +55,8 @@ struct hooks_config {
     uint32_t n;
 };
 
-/* Reads the configuration and the secret files that it names. A secret file must not be readable by other users. Fails with
- * FAILED_PRECONDITION and a message such as "FILE:LINE: ..." or "FILE: [NAME]: ...". */
+/* Reads the configuration and the secret files that it names. A secret file must not be readable by other users. Fails
+ * with FAILED_PRECONDITION and a message such as "FILE:LINE: ..." or "FILE: [NAME]: ...". */
 lapse_result hooks_config_read(const char *file, struct hooks_config *config, struct lapse_error *error) LAPSE_MUST_USE;
 /* Wipes the secrets and frees the configuration. Accepts a zeroed struct. */
 void hooks_config_free(struct hooks_config *config);

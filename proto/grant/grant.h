@@ -120,7 +120,8 @@ struct grant {
     struct slice actions[LIMIT_ACTIONS]; /* Sorted and unique. */
     uint32_t n_actions;
     struct slice justification;
-    /* The attributes, such as `ticket` and `task`: optional values that the requester sets (docs/internals/add-a-field.md). */
+    /* The attributes, such as `ticket` and `task`: optional values that the requester sets
+     * (docs/internals/add-a-field.md). */
 #define STRING_MEMBER(name, ...) struct slice name;
 #define NUMBER_MEMBER(name, ...) uint32_t name;
     GRANT_STRINGS(STRING_MEMBER)
@@ -250,7 +251,8 @@ struct grant_query {
      * empty. The caller looks up the grant by the token; grant_allows() does not check the token. */
     struct slice token_sha256;
     /* The requester of the token's grant, who may also hold the token, and the key of the login that obtained the
-     * token. The caller sets these members after it has found the grant. Locks are also matched against them (lock.h). */
+     * token. The caller sets these members after it has found the grant. Locks are also matched against them
+     * (lock.h). */
     struct slice requester, token_login_key;
 };
 

@@ -69,16 +69,17 @@ void consensus_set_election_length(struct consensus *core, uint32_t length_ms);
  * election timeout. A message from the leader cancels the early election. Returns false if the hint is ignored, because
  * `id` is not the leader or hints are arriving too often. */
 bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id);
-/* Call this after consensus_leader_gone has returned true. A faster follower may already have requested a pre-vote, which
- * this node rejected because it still had a leader. This function processes that request again, as if the network had
- * duplicated it, so that the candidate need not wait for its next attempt. The errors are those of consensus_receive. */
+/* Call this after consensus_leader_gone has returned true. A faster follower may already have requested a pre-vote,
+ * which this node rejected because it still had a leader. This function processes that request again, as if the network
+ * had duplicated it, so that the candidate need not wait for its next attempt. The errors are those of
+ * consensus_receive. */
 lapse_result consensus_reconsider_pre_vote(struct consensus *core, int64_t now_ms,
                                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Records that a frame has arrived from node `from`. */
 void consensus_record_contact(struct consensus *core, int64_t now_ms, uint64_t from);
 /* Returns the leader's ID if it has been silent for too long, in which case the caller calls consensus_leader_gone.
- * Otherwise it returns 0. `vote_requested` means that another node has requested a vote and thus also suspects the leader, which
- * halves the timeout. */
+ * Otherwise it returns 0. `vote_requested` means that another node has requested a vote and thus also suspects the
+ * leader, which halves the timeout. */
 uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool vote_requested);
 struct consensus_hints {
     uint64_t taken;

@@ -111,8 +111,8 @@ void log_reserve_refill(struct log *log);
 bool log_reserve_release(struct log *log, uint64_t bytes);
 
 /* log_append.c */
-/* Creates a durable, empty segment that follows `after` and has space for at least `capacity` bytes of records. It becomes
- * the tail. */
+/* Creates a durable, empty segment that follows `after` and has space for at least `capacity` bytes of records. It
+ * becomes the tail. */
 lapse_result segment_start(struct log *log, const struct log_position *after, uint64_t capacity,
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Opens an existing segment as the tail, positioned after the last valid record that `scan` has found. */

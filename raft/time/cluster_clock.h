@@ -54,9 +54,9 @@
  * was applied.
  *
  * Unverified time. If that median is implausible or too few voters report one, time continues from the greatest applied
- * time and is *unverified* (`is_unverified`), which replica_clock.c handles. Such a time is sent and stored without an upper
- * bound. If the time is corrected and the leader fails immediately afterwards, the other nodes still have the old time.
- * The missing bound forces the next leader to use the wall clocks again instead of continuing from it.
+ * time and is *unverified* (`is_unverified`), which replica_clock.c handles. Such a time is sent and stored without an
+ * upper bound. If the time is corrected and the leader fails immediately afterwards, the other nodes still have the old
+ * time. The missing bound forces the next leader to use the wall clocks again instead of continuing from it.
  *
  * Slowing. Cluster time cannot move backward. If cluster time is ahead of real time, it runs at half speed on all nodes
  * until an agreed moment. Components that assume full speed, such as enforcement points and partitioned nodes, see

@@ -222,8 +222,9 @@ static lapse_result check_extended(struct apply *apply, const struct grant *old)
 
 /* Extends `old` if no approver is needed, at most to the rule's maximum duration. `as` is the current command.
  *
- * A trial with the shortest possible extension finds the rule. The trial changes nothing, so a rejected extension leaves
- * neither a pending request nor a refusal in the task. The presenter did not ask for it, and must not be penalized. */
+ * A trial with the shortest possible extension finds the rule. The trial changes nothing, so a rejected extension
+ * leaves neither a pending request nor a refusal in the task. The presenter did not ask for it, and must not be
+ * penalized. */
 static lapse_result extend_as_presenter(struct apply *apply, struct command *as, const struct grant *old)
 {
     struct holdings found;

@@ -2,8 +2,8 @@
  * configurable rate, and keeps a record of them that survives kill -9.
  *
  *   guard-probe --endpoints E --certificate C --key K --authorities A --id ID --scope S... --slots FILE
- *               [--ends nothing|sessions|always] [--lease-ms N] [--session-end-ms N] [--use-batch-size N] [--pause-us N]
- *               [--end-sessions-when-stale] [--location NAME] [--max-work-ms N]
+ *               [--ends nothing|sessions|always] [--lease-ms N] [--session-end-ms N] [--use-batch-size N]
+ *               [--pause-us N] [--end-sessions-when-stale] [--location NAME] [--max-work-ms N]
  *
  * The default is `--ends always`. With --location, the probe registers that location for each pattern of its scope. It
  * prints {"kind": "scan"} when the guard requests a scan, and completes the scan when it receives "scanned".

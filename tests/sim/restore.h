@@ -1,5 +1,5 @@
-/* Restores the cluster from its first node at the end of a run. That node begins a new epoch, which must be closed until
- * an operator opens it, and in which no earlier login is valid.
+/* Restores the cluster from its first node at the end of a run. That node begins a new epoch, which must be closed
+ * until an operator opens it, and in which no earlier login is valid.
  *
  * The new history differs from the one that the oracle has recorded, so the oracle's other checks end here. */
 #ifndef LAPSE_TESTS_SIM_RESTORE_H

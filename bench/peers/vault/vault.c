@@ -211,7 +211,8 @@ static bool can_log_in(const char *conninfo)
     return is_connected;
 }
 
-/* Revokes a lease that has an open session. Checks that logins fail afterwards, and notes what happened to the session. */
+/* Revokes a lease that has an open session. Checks that logins fail afterwards, and notes what happened to the
+ * session. */
 static lapse_result probe_revocation(struct vault *vault, struct lapse_error *error)
 {
     char request[VAULT_REQUEST_SIZE], response[VAULT_RESPONSE_SIZE], conninfo[DATABASES_CONNINFO_SIZE];

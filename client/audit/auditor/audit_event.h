@@ -49,7 +49,8 @@ json_t *audit_member(const json_t *object, const char *path);
  * cannot carry a real time. */
 #define AUDIT_BOOTSTRAP_TIME_MS 1
 
-/* Writes a time as "2026-01-31T18:00:00.123Z", "-" for 0, or "(bootstrap)" for AUDIT_BOOTSTRAP_TIME_MS. Returns `out`. */
+/* Writes a time as "2026-01-31T18:00:00.123Z", "-" for 0, or "(bootstrap)" for AUDIT_BOOTSTRAP_TIME_MS. Returns
+ * `out`. */
 const char *audit_clock(int64_t unix_ms, char out[AUDIT_CLOCK_SIZE]);
 /* Writes a duration with at most two units: "450 ms", "32 s", "14 min", "2 h 5 min", "3 d 4 h". Returns `out`. */
 const char *audit_duration(int64_t ms, char out[AUDIT_CLOCK_SIZE]);

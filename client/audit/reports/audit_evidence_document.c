@@ -265,7 +265,8 @@ static bool has_outcome(const struct evidence *evidence, const json_t *barrier, 
     return strcmp(evidence_outcome(evidence, barrier), outcome) == 0;
 }
 
-/* Returns whether the revocation needed no confirmation. For a barrier without points, a missing BARRIER_COMPLETED event means that the command has succeeded. */
+/* Returns whether the revocation needed no confirmation. For a barrier without points, a missing BARRIER_COMPLETED
+ * event means that the command has succeeded. */
 static bool needs_no_confirmation(const struct evidence *evidence, const json_t *barrier)
 {
     return json_is_true(audit_member(barrier, "done")) && audit_number(barrier, "points") == 0 &&

@@ -8,7 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Returns the static string "ended" or "cancellation requested", or "" if the session is not a tool call or is still open. */
+/* Returns the static string "ended" or "cancellation requested", or "" if the session is not a tool call or is still
+ * open. */
 const char *tool_call_outcome(const json_t *session);
 /* Returns the evidence for the outcome, such as "the server returned a result". The string is borrowed. */
 const char *call_detail(const json_t *session);

@@ -1,4 +1,5 @@
-/* Follows exposures through audit events, until they are resolved. An exposure that replaces a followed one is followed too.
+/* Follows exposures through audit events, until they are resolved. An exposure that replaces a followed one is followed
+ * too.
  *
  * A trail is a JSON object, so that several readers can share it. All functions are pure. */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_EXPOSURE_TRAIL_H
@@ -24,7 +25,8 @@ bool exposure_is_attested(const json_t *exposure);
 #define EXPOSURE_TEXT_SIZE 1024
 /* Writes one line about an exposure: its cause if it is open, otherwise how it was resolved. Returns `out`. */
 const char *exposure_describe(const json_t *exposure, char out[EXPOSURE_TEXT_SIZE]);
-/* Returns a copy of the exposure of an event. A resolved one also has `resolved_by`, `resolved_ms` and `resolved_revision`. */
+/* Returns a copy of the exposure of an event. A resolved one also has `resolved_by`, `resolved_ms` and
+ * `resolved_revision`. */
 json_t *exposure_of_event(const json_t *event);
 
 json_t *exposure_trail_new(void);

@@ -266,8 +266,8 @@ static void handle_grant(struct report *report, const struct lapse_audit_record 
     unused_add_event(report->unused, &event);
     struct grant_history *history = keep_grant(report, &event.grant);
     if (history != NULL) {
-        /* Descendants beyond LIMIT_CASCADE are revoked by a later command, and their record has no barrier. The parent's
-         * barrier covers them. */
+        /* Descendants beyond LIMIT_CASCADE are revoked by a later command, and their record has no barrier. The
+         * parent's barrier covers them. */
         const bool is_deferred = event.type == LAPSE_EVENT_REVOKED && event.barrier_id == 0;
         const struct grant_history *parent = is_deferred ? report_find(report, event.grant.parent) : NULL;
         history->barrier_id = parent != NULL ? parent->barrier_id : event.barrier_id;

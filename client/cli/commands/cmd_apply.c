@@ -1,4 +1,5 @@
-/* lapse export, diff and apply: manage roles, eligibility, policies, issuers and domains as files (docs/guides/access-as-files.md).
+/* lapse export, diff and apply: manage roles, eligibility, policies, issuers and domains as files
+ * (docs/guides/access-as-files.md).
  *
  * diff and apply share their code, so that a diff predicts what apply would do. diff finishes with a dry run. */
 #include <dirent.h>
@@ -247,7 +248,8 @@ static lapse_result show_change(struct cli *cli, const struct change *change, js
     return result;
 }
 
-/* Finds the requests that the changed and removed policies no longer allow. Leaves `*losses` NULL if no policy changes. */
+/* Finds the requests that the changed and removed policies no longer allow. Leaves `*losses` NULL if no policy
+ * changes. */
 static lapse_result find_losses(struct cli *cli, const struct changes *changes, json_t **losses,
                                 struct lapse_error *error)
 {

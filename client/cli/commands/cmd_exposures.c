@@ -186,7 +186,8 @@ static int refuse_active_grants(struct cli *cli, const struct exposure_ids *list
     return CLI_CONFLICT;
 }
 
-/* Attests each exposure. Continues after an error that concerns only one of them. Returns the first error's exit code. */
+/* Attests each exposure. Continues after an error that concerns only one of them. Returns the first error's exit
+ * code. */
 static int attest_each(struct cli *cli, const struct exposure_ids *list, const struct lapse_exposure_selector *selector)
 {
     const bool is_part = selector->grant_id != NULL || selector->subject != NULL || selector->resource != NULL;

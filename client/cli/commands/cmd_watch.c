@@ -1,7 +1,7 @@
 /* lapse watch: prints events until --limit is reached, the grant ends, a signal arrives, or an error occurs.
  *
- * Callbacks print on the client's thread. The main thread waits for a signal: either WAKE from finish_watch(), or an external
- * signal, which is the normal end of a watch (exit code 0). */
+ * Callbacks print on the client's thread. The main thread waits for a signal: either WAKE from finish_watch(), or an
+ * external signal, which is the normal end of a watch (exit code 0). */
 #include <inttypes.h>
 #include <pthread.h>
 #include <signal.h>

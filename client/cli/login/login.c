@@ -200,7 +200,8 @@ void login_close(struct login_attempt *attempt)
 }
 
 /* Chooses the requested issuer, or else the only issuer for people or for workloads. If there are several, chooses that
- * of the previous login. For a workload, the cluster then selects the issuer by the token, so none needs to be chosen. */
+ * of the previous login. For a workload, the cluster then selects the issuer by the token, so none needs to be
+ * chosen. */
 static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_error *error)
 {
     const char *wanted = attempt->options.issuer;

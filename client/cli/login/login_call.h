@@ -30,7 +30,8 @@ struct login_request {
     const char *method;
     json_t *body;       /* The request's body, which login_call releases. */
     bool is_single_use; /* The body holds a code that the provider accepts once, so it is never sent twice. */
-    /* Called before each time that the request is sent; may be NULL. It may change the body. A failure aborts the call. */
+    /* Called before each time that the request is sent; may be NULL. It may change the body. A failure aborts the
+     * call. */
     lapse_result (*before_send)(void *arg, json_t *body, struct lapse_error *error);
     void *arg;
 };

@@ -62,7 +62,8 @@ const struct plan_machine *plan_find_proxy(const struct plan *plan, const struct
 lapse_result plan_read(const char *dir, struct plan *plan, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Writes the plan's files into `dir`, each atomically, starting with plan.conf. Scripts are overwritten. In an existing
- * configuration file, only the lines that name nodes change, and new databases are appended. Returns UNAVAILABLE with the reason on failure. */
+ * configuration file, only the lines that name nodes change, and new databases are appended. Returns UNAVAILABLE with
+ * the reason on failure. */
 lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

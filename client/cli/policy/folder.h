@@ -39,8 +39,8 @@ lapse_result folder_read(struct folder *folder, const char *path, struct lapse_e
  * INVALID_ARGUMENT for an invalid or duplicate name. */
 lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Adds a copy of an item from a file or a cluster. `source_location` may be NULL. Returns INVALID_ARGUMENT if its value is
- * malformed. */
+/* Adds a copy of an item from a file or a cluster. `source_location` may be NULL. Returns INVALID_ARGUMENT if its value
+ * is malformed. */
 lapse_result folder_add(struct folder *folder, const struct change_item *item, const char *source_location,
                         struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the roles in `bits` (enum role) and the scope, both in canonical order. `n_scope` is at most

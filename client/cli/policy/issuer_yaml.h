@@ -1,5 +1,5 @@
-/* Reads issuers from YAML files (docs/guides/single-sign-on.md), one in each file. Faults are reported with line and column, as for
- * policies (policy_yaml.h).
+/* Reads issuers from YAML files (docs/guides/single-sign-on.md), one in each file. Faults are reported with line and
+ * column, as for policies (policy_yaml.h).
  *
  * A pattern for claims or groups is a literal string, or a prefix followed by an asterisk. The cluster stores it as a
  * regular expression (TextRule.pattern). A file that contains a regular expression is rejected, because reading it

@@ -50,7 +50,8 @@ lapse_result point_config_load_client(const char *file, const struct settings_pa
  * Fails with FAILED_PRECONDITION. */
 lapse_result point_config_finish(const char *file, struct point_config *config,
                                  struct lapse_error *error) LAPSE_MUST_USE;
-/* Applies the program's default to point.terminate-when-stale. FAILED_PRECONDITION if point.max-stale-ms would have no effect. */
+/* Applies the program's default to point.terminate-when-stale. FAILED_PRECONDITION if point.max-stale-ms would have no
+ * effect. */
 lapse_result point_config_resolve_stale(const char *file, struct point_config *config, enum end_when_stale fallback,
                                         struct lapse_error *error) LAPSE_MUST_USE;
 /* Checks that the certificate, its key and the CA certificates are usable. Returns UNAUTHENTICATED if the certificate

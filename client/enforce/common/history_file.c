@@ -45,8 +45,8 @@ struct history_file {
 
 /* ---- The files */
 
-/* Reads the file into `text`, which is empty if the file does not exist. With `should_back_up`, first renames the file to a name
- * with a timestamp. */
+/* Reads the file into `text`, which is empty if the file does not exist. With `should_back_up`, first renames the file
+ * to a name with a timestamp. */
 static lapse_result read_saved(struct kept *kept, const char *directory, const char *name, bool should_back_up,
                                char text[TEXT_SIZE], struct lapse_error *error)
 {

@@ -11,8 +11,8 @@
 
 #define POINT_LOCATION_SIZE (LIMIT_LOCATION_NAME + 1)
 
-/* Writes a location name for lapse_guard_location. Two processes get the same name only if they have the same host name,
- * machine ID, directory and `detail`.
+/* Writes a location name for lapse_guard_location. Two processes get the same name only if they have the same host
+ * name, machine ID, directory and `detail`.
  *
  * `directory` holds the files by which a scan finds earlier work, or is "" if the scan needs no files. The function
  * creates the directory and a file with a random ID in it, so a directory that was emptied becomes another location.
@@ -23,8 +23,9 @@ lapse_result point_location(const char *directory, const char *detail, char name
 /* Changes the location that later processes derive from `directory`, so that their scans do not count for this process.
  * Call it before admitting a session that no scan can find. Returns false, with errno set, on failure. */
 bool point_location_discard(const char *directory) LAPSE_MUST_USE;
-/* Returns a number that identifies one of this process's namespaces ("net", "pid", "cgroup"), or 0 if /proc does not show
- * it. The kernel reuses a number only after the namespace has been destroyed with all of its processes and sockets. */
+/* Returns a number that identifies one of this process's namespaces ("net", "pid", "cgroup"), or 0 if /proc does not
+ * show it. The kernel reuses a number only after the namespace has been destroyed with all of its processes and
+ * sockets. */
 uint64_t point_namespace(const char *kind);
 
 #endif

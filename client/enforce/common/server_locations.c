@@ -29,7 +29,8 @@ static void write_hash(const char *first, const char *second, char *out)
     slice_to_hex(slice_of(hash, sizeof hash), out);
 }
 
-/* Copies `text`. If it is too long or has other bytes than visible ASCII, the copy ends with a hash of the whole text. */
+/* Copies `text`. If it is too long or has other bytes than visible ASCII, the copy ends with a hash of the whole
+ * text. */
 static void write_name(const char *text, char name[POINT_LOCATION_SIZE])
 {
     size_t n = 0;

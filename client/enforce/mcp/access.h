@@ -3,8 +3,8 @@
  *   mcp_access_ask --> mapping --> guard --allows--> (a use is spent) --> sessions begin --> permit
  *                                    '--no grant--> request one from the cluster --> wait --> as above, or a refusal
  *
- * Everything here runs on the point's loop. A callback runs once unless stated otherwise, never on the caller's stack, and never after its
- * ask was freed. See docs/design/ai-agents.md#requests-on-behalf-of-an-ai-agent. */
+ * Everything here runs on the point's loop. A callback runs once unless stated otherwise, never on the caller's stack,
+ * and never after its ask was freed. See docs/design/ai-agents.md#requests-on-behalf-of-an-ai-agent. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_ACCESS_H
 #define LAPSE_CLIENT_ENFORCE_MCP_ACCESS_H
 

@@ -193,8 +193,8 @@ void mcp_cluster_find_grant(struct mcp_ask *ask);
 void mcp_cluster_extend(struct mcp_ask *ask);
 /* Runs on a worker. Sets a refusal in `answer` unless the AI agent has or may request one of the `listed` items. */
 void mcp_cluster_admit(struct mcp_ask *ask);
-/* Runs on a worker and spends a use of `grant`. Sets `refused_use_grant` if the cluster refuses, and an answer for other
- * failures. */
+/* Runs on a worker and spends a use of `grant`. Sets `refused_use_grant` if the cluster refuses, and an answer for
+ * other failures. */
 void mcp_cluster_spend(struct mcp_ask *ask);
 /* Runs on a worker. */
 lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview_item *items, size_t n,

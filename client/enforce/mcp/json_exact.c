@@ -1,5 +1,6 @@
-/* See json_exact.h. Before jansson parses the input, each number that it could change is replaced with "OFFSET.0", where
- * OFFSET is the number's position in the text. Every real number in the result is therefore a reference to the text. */
+/* See json_exact.h. Before jansson parses the input, each number that it could change is replaced with "OFFSET.0",
+ * where OFFSET is the number's position in the text. Every real number in the result is therefore a reference to the
+ * text. */
 #include "client/enforce/mcp/json_exact.h"
 
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* Parses and serializes JSON without changing any number. jansson alone would round fractions, and reject or round
  * integers that do not fit in 64 bits.
  *
- * An integer that fits in 64 bits is an ordinary jansson integer. Any other number is stored as a string that consists of
- * the byte 0xFF and the number's original characters. That byte is invalid in UTF-8, so no input can imitate such a
+ * An integer that fits in 64 bits is an ordinary jansson integer. Any other number is stored as a string that consists
+ * of the byte 0xFF and the number's original characters. That byte is invalid in UTF-8, so no input can imitate such a
  * string, and every check for a valid string rejects it. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_JSON_EXACT_H
 #define LAPSE_CLIENT_ENFORCE_MCP_JSON_EXACT_H

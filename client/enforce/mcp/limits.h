@@ -57,7 +57,8 @@
 /* Maximum number of MCP servers that one gateway starts, and of gateways on standard input that share one point.id.
  * Each server or gateway consists of several processes. */
 #define LIMIT_MCP_SERVERS 256u
-/* Replaces server.idle-ms, if that is longer, for a server whose client has closed its stream and sent nothing since. */
+/* Replaces server.idle-ms, if that is longer, for a server whose client has closed its stream and sent nothing
+ * since. */
 #define LIMIT_MCP_DISCONNECTED_MS 10000u
 /* Replaces LIMIT_MCP_STOP_MS while an HTTP server has not shown that it has read the call. A busy server could still
  * start the call. */

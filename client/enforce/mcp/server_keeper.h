@@ -1,7 +1,7 @@
 /* A supervisor process runs one MCP server that uses standard input. It starts COMMAND, and detects when all its
- * descendants are dead.
+ * descendants are dead (client/lib/program/supervisor.h).
  *
- *   gateway --starts `lapse` as "lapse-keeper"--> front --- supervisor --- COMMAND --- its children  (client/lib/program/supervisor.h)
+ *   gateway --starts `lapse` as "lapse-keeper"--> front --- supervisor --- COMMAND --- its children
  *      '----------------------- one page of shared memory -------'
  *
  * The supervisor terminates all of COMMAND's processes on SIGTERM, when COMMAND exits, when the gateway dies, and when

@@ -1,5 +1,5 @@
-/* The operating system user of the servers that the gateway starts (server.user). A server with its own user can neither
- * read the gateway's key nor signal the gateway and the supervisors. */
+/* The operating system user of the servers that the gateway starts (server.user). A server with its own user can
+ * neither read the gateway's key nor signal the gateway and the supervisors. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_SERVER_USER_H
 #define LAPSE_CLIENT_ENFORCE_MCP_SERVER_USER_H
 

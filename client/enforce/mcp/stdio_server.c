@@ -1,7 +1,7 @@
 /* See stdio_server.h. The states of a link's process:
  *
- *   NONE --a request--> GREETING --initialize is answered--> RUNNING --stop--> CANCELLING --> KILLING --it exits--> NONE
- *     '--the session's first one--------------------------------^--------results arrive--'       '--overdue: an exposure
+ *   NONE --a request--> GREETING --initialize is answered--> RUNNING --stop--> CANCELLING --> KILLING --exit--> NONE
+ *     '--the session's first one--------------------------------^--------results arrive--'       '--overdue: exposure
  *
  * Requests that arrive in a state other than RUNNING wait for the next process. */
 #include "client/enforce/mcp/stdio_server.h"
@@ -104,7 +104,8 @@ static void kill_process(struct link *link, const char *why)
     step_soon(link);
 }
 
-/* Reports the calls as exposures until the supervisor exits. A server can stop its supervisors, so each retry resumes them. */
+/* Reports the calls as exposures until the supervisor exits. A server can stop its supervisors, so each retry resumes
+ * them. */
 static void retry_kill(struct link *link)
 {
     const pid_t supervisor = link->process->page->supervisor;

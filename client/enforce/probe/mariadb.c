@@ -89,8 +89,8 @@ static bool is_port_closed(const MYSQL *connection, uint32_t timeout_ms)
     return is_closed;
 }
 
-/* Returns true if the server or its host rejected the connection. If the option file or its group is missing, libmariadb
- * connects to its default server, whose response is no evidence about the route. */
+/* Returns true if the server or its host rejected the connection. If the option file or its group is missing,
+ * libmariadb connects to its default server, whose response is no evidence about the route. */
 static bool is_connection_rejected(MYSQL *connection, uint32_t timeout_ms)
 {
     const unsigned code = mysql_errno(connection);

@@ -116,7 +116,8 @@ static lapse_result get_access(struct round *round, struct lapse_error *error)
     return result;
 }
 
-/* Returns whether a revocation completed with all enforcement points denying new access, but with sessions possibly open. */
+/* Returns whether a revocation completed with all enforcement points denying new access, but with sessions possibly
+ * open. */
 static bool is_denied(const struct lapse_barrier_view *view)
 {
     return view->barrier.first_outcome == LAPSE_OUTCOME_NOT_ENDED;

@@ -213,8 +213,8 @@ static void fill_strings(struct guard_entry *entry, const struct lapse_grant *gr
     (void)put_list(at, binding->networks, binding->n_networks);
 }
 
-/* Creates an entry. `strings` is the size of its strings without the token, its requester and its login. `token` is empty except
- * in a token's entry. */
+/* Creates an entry. `strings` is the size of its strings without the token, its requester and its login. `token` is
+ * empty except in a token's entry. */
 static struct guard_entry *create_entry(const struct lapse_grant *grant, struct grant_id id, size_t strings,
                                         uint64_t hash, struct lapse_bytes token)
 {

@@ -180,7 +180,8 @@ const struct guard_entry *guard_decide(const struct guard_view *view, const stru
     return match.entry;
 }
 
-/* Returns the entry of `grant`, or of its token if the query has one. Returns NULL if the grant is not cached or the token belongs to another grant. */
+/* Returns the entry of `grant`, or of its token if the query has one. Returns NULL if the grant is not cached or the
+ * token belongs to another grant. */
 static const struct guard_entry *find_named(const struct guard_view *view, struct grant_query *canonical,
                                             int64_t time_ms, struct grant_id grant)
 {

@@ -43,8 +43,8 @@ void guard_exposures_free(struct guard_exposures *exposures);
 /* Resets the report state for a new instance, for which the cluster has no report. */
 void guard_exposures_reset(struct guard_exposures *exposures);
 
-/* Adds a session to the set, or replaces `entry` if that is not NULL. Copies the session. Returns the entry, or NULL for
- * an abandoned session, which the set owns from now on. */
+/* Adds a session to the set, or replaces `entry` if that is not NULL. Copies the session. Returns the entry, or NULL
+ * for an abandoned session, which the set owns from now on. */
 struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, struct unverified_entry *entry,
                                              const struct unverified_session *session);
 /* Removes and frees the entry of a session whose termination is verified. */

@@ -294,8 +294,8 @@ void guard_publish(struct lapse_guard *guard);
 /* Publishes a new list of local trust domains. The cached names stay canonical, because none of them is in a newly
  * added domain. */
 void guard_publish_domains(struct lapse_guard *guard, const char *domains);
-/* Replaces the cache and the locks with the staged snapshot. `missing_since` is the first revision that was not received
- * as an event, and 1 for a new instance. */
+/* Replaces the cache and the locks with the staged snapshot. `missing_since` is the first revision that was not
+ * received as an event, and 1 for a new instance. */
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since);
 /* Discards a cache whose grants were passed to on_grant. If on_grant_removed is set, the cache is kept for comparison
  * with the next complete snapshot. Accepts NULL. */

@@ -1,7 +1,8 @@
-/* Sends a guard's messages, in the order of urgency: acks, exposure reports, pings, session reports, uses, batches of use.
+/* Sends a guard's messages, in the order of urgency: acks, exposure reports, pings, session reports, uses, batches of
+ * use.
  *
- * A node limits the messages of one stream, so a token bucket counts them here. Acks, exposure reports and pings may use
- * the last tokens. */
+ * A node limits the messages of one stream, so a token bucket counts them here. Acks, exposure reports and pings may
+ * use the last tokens. */
 #include <stdlib.h>
 
 #include "base/check.h"

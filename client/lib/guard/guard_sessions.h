@@ -179,8 +179,8 @@ struct session_terms {
 /* Starts a session. Returns NULL if too many sessions are open, or too many reports are pending. */
 struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
                                                  const struct session_terms *terms, int64_t time_ms);
-/* Moves an open session to a grant that allows its query. With `is_tied`, the final event of its current grant can still
- * terminate it. */
+/* Moves an open session to a grant that allows its query. With `is_tied`, the final event of its current grant can
+ * still terminate it. */
 void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_session *session,
                          const struct session_grant *grant, bool is_tied, int64_t time_ms);
 /* Starts the termination of one session. `reason` is static. */

@@ -67,8 +67,8 @@ void guard_state_init(struct guard_state *state);
  * valid until it expires. */
 void guard_state_connected(struct guard_state *state);
 /* Checks the epoch of a node that has accepted the registration; call it before guard_state_connected. The state
- * changes only if the result is GUARD_HISTORY_RESTORED. The caller must then empty the cache, call guard_state_ended, and
- * register as a new instance. */
+ * changes only if the result is GUARD_HISTORY_RESTORED. The caller must then empty the cache, call guard_state_ended,
+ * and register as a new instance. */
 enum guard_history guard_state_epoch(struct guard_state *state, uint64_t epoch, bool is_signed);
 /* Records the loss of the stream, and discards the same state as guard_state_connected. It is idempotent. */
 void guard_state_disconnected(struct guard_state *state);

@@ -1,7 +1,8 @@
 /* Grants with `max_uses`. The store counts their uses, so each use, or each share of several uses, costs a round trip.
  *
  *   lapse_guard_use: a share remains --> take one use from it
- *                    none remains    --> wait in `uses` --> guard_send_due sends it --> WriteResult --> the caller resumes
+ *                    none remains    --> wait in `uses` --> guard_send_due sends it --> WriteResult
+ *                                    --> the caller resumes
  *
  * A share is stored in the cache entry, where callers decrement it without the lock. A consumed use is still permitted
  * if the grant has become exhausted meanwhile, because it was one of the grant's uses. It is denied if the grant was

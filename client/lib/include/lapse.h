@@ -58,8 +58,9 @@ struct lapse_client_options {
      * not matter. The client discovers the other members from the first node that it reaches, and prefers the nearest
      * healthy node. */
     const char *endpoints;
-    /* Required: paths of PEM files. `certificate` holds the client's chain, leaf first, with one URI SAN. `key` holds its
-     * private key, and `ca_file` the trusted CA certificates. Changes to the files apply only to new connections. */
+    /* Required: paths of PEM files. `certificate` holds the client's chain, leaf first, with one URI SAN. `key` holds
+     * its private key, and `ca_file` the trusted CA certificates. Changes to the files apply only to new
+     * connections. */
     const char *certificate;
     const char *key;
     const char *ca_file;
@@ -70,30 +71,33 @@ struct lapse_client_options {
     uint32_t keepalive_ms;       /* Idle time during a call after which the client sends a ping. Default: 2000. */
     uint32_t
         keepalive_timeout_ms; /* The connection is closed if a ping has no response within this time. Default: 2000. */
-    /* After all endpoints have failed, the client waits for `backoff_min_ms` (default: 20), with jitter. The delay doubles
-     * up to `backoff_max_ms` (default: 1000), which must not be less than the minimum. */
+    /* After all endpoints have failed, the client waits for `backoff_min_ms` (default: 20), with jitter. The delay
+     * doubles up to `backoff_max_ms` (default: 1000), which must not be less than the minimum. */
     uint32_t backoff_min_ms;
     uint32_t backoff_max_ms;
-    /* If true, a node serves lapse_get and lapse_list from its local state, even without a quorum, so the results can be
-     * out of date. Checks, watches and writes are not affected. */
+    /* If true, a node serves lapse_get and lapse_list from its local state, even without a quorum, so the results can
+     * be out of date. Checks, watches and writes are not affected. */
     bool stale;
     uint32_t calls_max; /* Maximum number of concurrent calls. Default: 1024. */
     /* If true, the client connects only to `endpoints`. It still rejects nodes that were removed from the cluster. */
     bool fixed_endpoints;
-    /* Path of a file in which the client stores the membership for the next process. Its directory must exist. With NULL,
-     * the membership is kept only in memory. A guard trusts this file, so it must not share it with a plain client. */
+    /* Path of a file in which the client stores the membership for the next process. Its directory must exist. With
+     * NULL, the membership is kept only in memory. A guard trusts this file, so it must not share it with a plain
+     * client. */
     const char *membership_file;
 };
 
 /* Creates a client: reads the PEM files and starts the client's thread. The first call or watch opens the connection.
  * Release `*client` with lapse_client_free.
  *
- * Errors: INVALID_ARGUMENT for an invalid option or an unreadable file, and UNAUTHENTICATED for an unusable certificate. */
+ * Errors: INVALID_ARGUMENT for an invalid option or an unreadable file, and UNAUTHENTICATED for an unusable
+ * certificate. */
 lapse_result lapse_client_new(const struct lapse_client_options *options, struct lapse_client **client,
                               struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Cancels the client's calls and watches, waits for their last callbacks, and frees the client. No call may start
- * afterwards, but each watch must still be passed to lapse_watch_stop. Accepts NULL. Aborts if called from a callback. */
+ * afterwards, but each watch must still be passed to lapse_watch_stop. Accepts NULL. Aborts if called from a
+ * callback. */
 void lapse_client_free(struct lapse_client *client);
 
 /* A completed call, for the application's log. */
@@ -121,8 +125,8 @@ void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE]);
  * lapse_types.h documents the arguments and results.
  *
  * If a node fails or is unavailable, the client retries at another node until the timeout. A write is applied at most
- * once, because the cluster remembers its request_id for ten minutes and replays the first outcome. The client generates
- * the request_id if it is empty. Set it yourself to be able to retry after DEADLINE_EXCEEDED.
+ * once, because the cluster remembers its request_id for ten minutes and replays the first outcome. The client
+ * generates the request_id if it is empty. Set it yourself to be able to retry after DEADLINE_EXCEEDED.
  *
  * Every call can fail with these codes:
  *
@@ -143,13 +147,13 @@ void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE]);
 /* Requests a grant, with the caller as its requester. Requires the requester role. The new grant is PENDING if it needs
  * approval; otherwise it is APPROVED or ACTIVE.
  *
- * To extend an active grant, set `args->extends`. Only its requester or subject may do that. The extension is a new grant
- * with its own ID. */
+ * To extend an active grant, set `args->extends`. Only its requester or subject may do that. The extension is a new
+ * grant with its own ID. */
 lapse_result lapse_request(struct lapse_client *client, const struct lapse_request_args *args, uint32_t timeout_ms,
                            struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Approves a PENDING grant, which stays PENDING if its policy requires further approvals. Requires the approver role. The
- * grant's subject and requester cannot approve it, unless the policy allows self-approval. */
+/* Approves a PENDING grant, which stays PENDING if its policy requires further approvals. Requires the approver role.
+ * The grant's subject and requester cannot approve it, unless the policy allows self-approval. */
 lapse_result lapse_approve(struct lapse_client *client, const struct lapse_decision_args *args, uint32_t timeout_ms,
                            struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -195,13 +199,14 @@ lapse_result lapse_get(struct lapse_client *client, const struct lapse_get_args 
 lapse_result lapse_list(struct lapse_client *client, const struct lapse_list_args *args, uint32_t timeout_ms,
                         struct lapse_grant_list *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Checks whether a grant allows an action now, with a linearizable read. A denial is not an error: the call returns OK, and
- * `result->allowed` is false. To check another subject, the caller must be an approver, operator or auditor, or an enforcer
- * of the resource. */
+/* Checks whether a grant allows an action now, with a linearizable read. A denial is not an error: the call returns OK,
+ * and `result->allowed` is false. To check another subject, the caller must be an approver, operator or auditor, or an
+ * enforcer of the resource. */
 lapse_result lapse_check(struct lapse_client *client, const struct lapse_check_args *args, uint32_t timeout_ms,
                          struct lapse_decision *result, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* These functions free the memory that a result points to, and zero the struct. They accept NULL and a zeroed struct. */
+/* These functions free the memory that a result points to, and zero the struct. They accept NULL and a zeroed
+ * struct. */
 void lapse_mutation_free(struct lapse_mutation *result);
 void lapse_grant_view_free(struct lapse_grant_view *result);
 void lapse_grant_list_free(struct lapse_grant_list *result);
@@ -260,19 +265,19 @@ struct lapse_watch_callbacks {
     void (*on_progress)(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms);
     /* The watch has connected, or its connection has failed. */
     void (*on_status)(void *arg, const struct lapse_watch_status *status);
-    /* Runs exactly once, as the last callback; `arg` may be freed here. `why->code` is CANCELLED after lapse_watch_stop or
-     * lapse_client_free. Otherwise it is an error that a retry cannot fix, such as PERMISSION_DENIED, INVALID_ARGUMENT or
-     * UNAUTHENTICATED. */
+    /* Runs exactly once, as the last callback; `arg` may be freed here. `why->code` is CANCELLED after lapse_watch_stop
+     * or lapse_client_free. Otherwise it is an error that a retry cannot fix, such as PERMISSION_DENIED,
+     * INVALID_ARGUMENT or UNAUTHENTICATED. */
     void (*on_end)(void *arg, const struct lapse_error *why);
 };
 
-/* Starts a watch and returns without waiting for a connection. Callbacks can run before this function returns. `arg` must
- * stay valid until on_end. Release `*watch` with lapse_watch_stop. This function may be called from a callback.
+/* Starts a watch and returns without waiting for a connection. Callbacks can run before this function returns. `arg`
+ * must stay valid until on_end. Release `*watch` with lapse_watch_stop. This function may be called from a callback.
  *
  * The watch moves to another node when its node has no quorum, lags by more than 2 s, fails the keepalive, or sends no
- * message for three times `progress_ms`. It resumes after the last delivered event, so no event is lost or duplicated. If
- * the cluster no longer has those events, on_resync and a snapshot follow. on_status reports each such failure, and also
- * RESOURCE_EXHAUSTED, after which the watch retries.
+ * message for three times `progress_ms`. It resumes after the last delivered event, so no event is lost or duplicated.
+ * If the cluster no longer has those events, on_resync and a snapshot follow. on_status reports each such failure, and
+ * also RESOURCE_EXHAUSTED, after which the watch retries.
  *
  * Errors: INVALID_ARGUMENT for invalid options, and CANCELLED if the client is being freed. No callback runs then. */
 lapse_result lapse_watch_start(struct lapse_client *client, const struct lapse_watch_options *options,

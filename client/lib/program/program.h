@@ -1,5 +1,5 @@
-/* Starts and terminates the supervised program and all its descendants. The supervisor (supervisor.h) adopts orphans, so
- * background processes remain its descendants. */
+/* Starts and terminates the supervised program and all its descendants. The supervisor (supervisor.h) adopts orphans,
+ * so background processes remain its descendants. */
 #ifndef LAPSE_CLIENT_LIB_PROGRAM_PROGRAM_H
 #define LAPSE_CLIENT_LIB_PROGRAM_PROGRAM_H
 

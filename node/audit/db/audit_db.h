@@ -23,8 +23,8 @@ enum audit_db_use { AUDIT_DB_WRITE /* creates it if necessary */, AUDIT_DB_READ 
 struct audit_db {
     struct audit_catalog catalog;
     struct sqlite_limit limit;
-    /* Where DATA_LOSS was last found. `revision` is in the damaged segment, or 0 for the catalog. `affects_later` means that
-     * all later segments are affected too. */
+    /* Where DATA_LOSS was last found. `revision` is in the damaged segment, or 0 for the catalog. `affects_later` means
+     * that all later segments are affected too. */
     struct audit_damage {
         uint64_t revision;
         bool affects_later;

@@ -1,7 +1,8 @@
 /* Requests from a node to OpenID providers, which establish a caller's identity
  * (docs/design/identity.md#identity-tokens).
  *
- *   edge or core loop --oidc_submit()--> a thread of the provider: HTTPS, verify, map --mail--> that loop: ask->mail.run
+ *   edge or core loop --oidc_submit()--> a thread of the provider: HTTPS, verify, map
+ *                     --mail--> that loop: ask->mail.run
  *
  * Each provider has its own threads, queue and caches, so an unresponsive one delays no logins through the others. Each
  * request completes within the provider's `timeout`, however many are queued. The queue serves the requests' owners

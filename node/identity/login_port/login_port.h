@@ -1,8 +1,8 @@
 /* The login port issues certificates to people and workloads (docs/design/identity.md#logins). It uses HTTPS, because
  * its callers have no certificate yet. It serves only the messages of lapse.v1.Authentication, in JSON.
  *
- *   HTTPS thread: request read --> a step --core_submit, oidc_request: connection suspended--> answered: resumed --> next step
- *                                                                                               ... --> response sent
+ *   HTTPS thread: request read --> a step --core_submit, oidc_request: connection suspended--> answered: resumed
+ *                              --> next step ... --> response sent
  *
  * A step never blocks, so an unresponsive party delays no other request (login_steps.c). */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_PORT_LOGIN_PORT_H

@@ -63,8 +63,8 @@ struct scim_visit {
 /* The following functions run on the request's thread. If they return false or NULL, `visit->error` is set. */
 
 /* scim_core_calls.c */
-/* Runs `read_store` on the core loop, after a quorum has confirmed that the store is current, and only if the SCIM client's
- * token is still valid there. */
+/* Runs `read_store` on the core loop, after a quorum has confirmed that the store is current, and only if the SCIM
+ * client's token is still valid there. */
 typedef void (*scim_read_store_cb)(const struct store *store, const struct scim_client *client, void *arg);
 bool scim_read_store(struct scim_visit *visit, scim_read_store_cb read_store, void *arg);
 /* scim_commit returns when the command is committed. It fails with this status if the command was based on an outdated

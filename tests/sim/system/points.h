@@ -20,8 +20,8 @@ void point_start_replacement(struct enforcement_point *point);
 void point_kill(struct enforcement_point *point);
 /* Asks the point to shut down, as SIGTERM does, and returns at once. */
 void point_stop(struct enforcement_point *point);
-/* Starts 300 short-lived enforcement points for TRANSIENT_AREA, and returns without waiting for them to exit. Each admits the subject of `grant`,
- * and then exits or is killed. */
+/* Starts 300 short-lived enforcement points for TRANSIENT_AREA, and returns without waiting for them to exit. Each
+ * admits the subject of `grant`, and then exits or is killed. */
 void points_run_transient(struct known_grant *grant);
 
 /* Returns whether the instance is neither dead nor closing its guard. It may be paused. */

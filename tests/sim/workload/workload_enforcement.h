@@ -1,6 +1,6 @@
-/* Submits random REGISTER, RECEIPTS and DEREGISTER_POINT commands, so that the replicated history, the snapshots and the backups
- * contain enforcement points and barriers. No enforcement point or lease is simulated: the oracle checks only how the
- * store accounts for these commands. */
+/* Submits random REGISTER, RECEIPTS and DEREGISTER_POINT commands, so that the replicated history, the snapshots and
+ * the backups contain enforcement points and barriers. No enforcement point or lease is simulated: the oracle checks
+ * only how the store accounts for these commands. */
 #ifndef LAPSE_TESTS_SIM_WORKLOAD_ENFORCEMENT_H
 #define LAPSE_TESTS_SIM_WORKLOAD_ENFORCEMENT_H
 

@@ -1,5 +1,5 @@
-/* The resolver and the connection attempts that use it. This file replaces getaddrinfo in order to control the order and
- * the timing of its results. tests/fault/test_dns.py uses the real one. */
+/* The resolver and the connection attempts that use it. This file replaces getaddrinfo in order to control the order
+ * and the timing of its results. tests/fault/test_dns.py uses the real one. */
 #include <netdb.h>
 #include <poll.h>
 #include <stdio.h>

@@ -104,7 +104,8 @@ Test(memory, version_1_and_a_container_that_sees_only_its_own_part)
     expect_eq(measure_memory(0).max, 8192 * MIB, "no limit");
 }
 
-/* --- malloc itself ------------------------------------------------------------------------------------------------- */
+/* --- malloc itself
+ * ------------------------------------------------------------------------------------------------- */
 
 #if defined LAPSE_JEMALLOC /* A sanitizer's allocator releases no memory. */
 

@@ -964,8 +964,8 @@ static struct store *store_for_tasks(void)
     return store;
 }
 
-/* Grant 2 is the root of a task, and is derived from grant 5 if `has_ancestor`. Grant 3 is a helper's grant in the task,
- * on db/x. Grant 4 is outside the task. */
+/* Grant 2 is the root of a task, and is derived from grant 5 if `has_ancestor`. Grant 3 is a helper's grant in the
+ * task, on db/x. Grant 4 is outside the task. */
 static struct store *store_with_task(bool has_ancestor)
 {
     struct store *store = store_for_tasks();

@@ -526,7 +526,8 @@ void connections_stop(struct connections *connections)
     pthread_cond_signal(&connections->wake);
     pthread_mutex_unlock(&connections->ending_lock);
     CHECK(pthread_join(connections->thread, NULL) == 0);
-    /* A connection that stays open keeps its sessions, so the cluster opens an exposure that the next agent can resolve. */
+    /* A connection that stays open keeps its sessions, so the cluster opens an exposure that the next agent can
+     * resolve. */
     for (struct connection *next, *connection = TAILQ_FIRST(&connections->by_age); connection != NULL;
          connection = next) {
         struct lapse_error error;

@@ -6,8 +6,8 @@
  * and read(2) are used, so the functions work in a process that seccomp confines. Not thread-safe.
  *
  * A Multipath TCP connection is one socket of the proxy with any number of TCP subflows. It keeps the addresses of its
- * first subflow even after that is closed. The kernel can destroy only subflows, and the peer can add new ones until the
- * connection itself is gone, so only the absence of the connection proves that it is closed. */
+ * first subflow even after that is closed. The kernel can destroy only subflows, and the peer can add new ones until
+ * the connection itself is gone, so only the absence of the connection proves that it is closed. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_SOCKETS_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_SOCKETS_H
 

@@ -3,7 +3,8 @@
  *   GET /v1/connections?program=NAME     200, text/event-stream:
  *                                            id: ID
  *                                            data: {"program": "ID"}
- *                                            data: {"connection": "c17", "reason": "REVOKED", "detail": ..., "grant": ...}
+ *                                            data: {"connection": "c17", "reason": "REVOKED", "detail": ...,
+ *                                                   "grant": ...}
  *                                        and a comment (":") twice a second. Last-Event-ID: ID resumes a broken stream,
  *                                        and all unconfirmed requests to close a connection are sent again
  *                                        409 a program with this name is connected, 410 the ID is unknown

@@ -166,8 +166,8 @@ void local_session_leave_running(struct local_session *session);
 bool local_session_has_services(struct local_session *session);
 /* Marks the session's processes, including its client. */
 void local_session_mark(const struct local_session *session, struct process_table *table);
-/* Releases the guard's session. `failure` is NULL if the termination is verified, and otherwise the reason for abandoning
- * the session. (local_sessions.c) */
+/* Releases the guard's session. `failure` is NULL if the termination is verified, and otherwise the reason for
+ * abandoning the session. (local_sessions.c) */
 void local_session_report_to_guard(struct local_session *session, const char *failure);
 
 /* ---- Files (local_records.c) */

@@ -105,9 +105,11 @@ void database_terminate_pending(struct database *database);
 /* Sends the terminations of all accesses in this phase to the servers, and checks the result. Returns false if some
  * remain. */
 bool database_drive_terminations(struct database *database, enum phase phase);
-/* Checks whether the RETAINED accesses are still usable, and makes the others LATE. Returns true if none was RETAINED. */
+/* Checks whether the RETAINED accesses are still usable, and makes the others LATE. Returns true if none was
+ * RETAINED. */
 bool database_poll_retained(struct database *database);
-/* Lists the ways in which the access is still usable, from a check after `since_us`. Returns false if a server failed. */
+/* Lists the ways in which the access is still usable, from a check after `since_us`. Returns false if a server
+ * failed. */
 bool access_find_remaining(struct access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE]);
 /* Reports that the access is still usable. A session on an unmanaged server can never be verified, so the function then
  * abandons and frees the access. */

@@ -2,8 +2,8 @@
  * list as the provisioner's. The instance may have crashed after its REVOKE, or an operator may have revoked the role
  * by hand. The account's connections, or a second GRANT, can keep such a role usable.
  *
- * The instance may also have refused the account, and the cluster does not record that. So the provisioner terminates the
- * access only if it would give the role to the account now. For any other account, it only observes the server and
+ * The instance may also have refused the account, and the cluster does not record that. So the provisioner terminates
+ * the access only if it would give the role to the account now. For any other account, it only observes the server and
  * changes nothing:
  *
  *   UNLISTED --an active grant has given the role again--> gone: that access covers the connections

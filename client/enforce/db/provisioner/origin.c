@@ -31,7 +31,8 @@ static bool grant_allowed_role(const struct provisioner_database *database, cons
     return false;
 }
 
-/* Calls `each` for the grants of `subject` until it returns false. `subject` NULL: all grants that the point may read. */
+/* Calls `each` for the grants of `subject` until it returns false. `subject` NULL: all grants that the point may
+ * read. */
 static lapse_result list_grants(const struct origin *origin, const char *subject,
                                 bool (*each)(void *arg, const struct lapse_grant *grant), void *arg,
                                 struct lapse_error *error)

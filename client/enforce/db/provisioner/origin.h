@@ -34,8 +34,8 @@ lapse_result origin_list_unverified(struct origin *origin, const struct provisio
  * missed no grant. Blocks and fails like origin_is_a_grant. */
 lapse_result origin_find_incomplete_exposure(struct origin *origin, const struct provisioner_database *database,
                                              uint64_t *id, struct lapse_error *error) LAPSE_MUST_USE;
-/* Finds the only grant of `subject` that this database's exposures name. Writes ORIGIN_UNKNOWN_GRANT if there is none, or
- * there may be several. Blocks and fails like origin_is_a_grant. */
+/* Finds the only grant of `subject` that this database's exposures name. Writes ORIGIN_UNKNOWN_GRANT if there is none,
+ * or there may be several. Blocks and fails like origin_is_a_grant. */
 lapse_result origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database,
                                        const char *subject, char grant[GRANT_ID_TEXT_SIZE],
                                        struct lapse_error *error) LAPSE_MUST_USE;

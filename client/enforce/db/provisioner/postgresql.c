@@ -690,9 +690,10 @@ static const char check_login[] =
     "configuration', rolname, "
     "rolname) FROM pg_roles WHERE rolname = current_user AND NOT rolcreaterole AND NOT rolsuper";
 
-/* From PostgreSQL 16, the creator of a role is a member that can administer the role but cannot use it. Only a superuser
- * could revoke that membership, so it is reported as standing access and not as a fault. Also from that version, REVOKE
- * removes only the membership from one grantor, which for a superuser is the bootstrap superuser (OID 10). */
+/* From PostgreSQL 16, the creator of a role is a member that can administer the role but cannot use it. Only a
+ * superuser could revoke that membership, so it is reported as standing access and not as a fault. Also from that
+ * version, REVOKE removes only the membership from one grantor, which for a superuser is the bootstrap superuser (OID
+ * 10). */
 static const char check_role[] =
     "SELECT format('the role %I does not exist: CREATE ROLE %I; GRANT %I TO %I WITH ADMIN OPTION', $1::text, $1::text, "
     "$1::text, current_user) "

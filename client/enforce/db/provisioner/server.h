@@ -69,8 +69,8 @@ struct server_kind {
     uint32_t ends_max; /* Maximum batch size of `end`, at most SERVER_ENDS_MAX. */
     /* Lists the current connections. */
     lapse_result (*connections)(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error);
-    /* Reports the ways in which access remains usable without a connection, such as a second GRANT or a view. `access` NULL:
-     * the ways that concern all accounts. NOT_FOUND: the account was dropped or renamed. */
+    /* Reports the ways in which access remains usable without a connection, such as a second GRANT or a view. `access`
+     * NULL: the ways that concern all accounts. NOT_FOUND: the account was dropped or renamed. */
     lapse_result (*elsewhere)(struct server *server, const struct server_access *access, server_fault_cb each,
                               void *arg, struct lapse_error *error);
     /* Lists the accounts that have a role which this provisioner may have granted. */
@@ -85,11 +85,11 @@ struct server_kind {
      * Returns the milliseconds within which it must be called again, or 0 for no limit. NULL if no resources are
      * needed. */
     uint32_t (*stand_by)(struct server *server, bool is_needed);
-    /* Reports other servers on which the provisioner cannot terminate sessions, such as a standby that is not configured.
-     * NULL: there are none. */
+    /* Reports other servers on which the provisioner cannot terminate sessions, such as a standby that is not
+     * configured. NULL: there are none. */
     lapse_result (*other_servers)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
-    /* Describes the server at `address` and the provisioner's account there, without secrets and without connecting. Returns
-     * true if the description names a different server on each host. */
+    /* Describes the server at `address` and the provisioner's account there, without secrets and without connecting.
+     * Returns true if the description names a different server on each host. */
     bool (*describe)(const char *address, char description[SERVER_DESCRIPTION_SIZE]);
 };
 

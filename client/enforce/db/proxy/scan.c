@@ -14,7 +14,8 @@
 /* Size of an array of process IDs. PostgreSQL has fewer than 2^18 backends, and Linux has IDs of at most 7 digits. */
 #define PIDS_SIZE (8u << 18)
 
-/* A condition that is true unless another proxy's watchdog is connected. The parameter is this proxy's watchdog name. */
+/* A condition that is true unless another proxy's watchdog is connected. The parameter is this proxy's watchdog
+ * name. */
 #define IS_ALONE(parameter)                                                                                            \
     "not exists (select from pg_stat_activity w where w.usename = current_user and w.datname = current_database()"     \
     " and starts_with(w.application_name, '" WATCHDOG_APPLICATION "') and w.application_name <> " parameter ")"
@@ -103,8 +104,8 @@ static bool terminate_backends(const struct scan *scan, struct scanned_server *s
     return false;
 }
 
-/* The server does not record which session prepared a transaction. The scan rolls one back only if its owner is one of the
- * roles and has no session, and otherwise waits. */
+/* The server does not record which session prepared a transaction. The scan rolls one back only if its owner is one of
+ * the roles and has no session, and otherwise waits. */
 static bool roll_back_prepared(const struct scan *scan, const struct scanned_server *server,
                                struct pg_server *pg_server, struct lapse_error *error)
 {

@@ -1,10 +1,11 @@
 /* Scans the servers of one database for the work of other proxies (docs/concepts/revocations.md).
  *
- *   LISTING: record the roles' backends --> TERMINATING: those that are not this proxy's, and prepared transactions --> DONE
+ *   LISTING: record the roles' backends --> TERMINATING: those that are not this proxy's, and prepared transactions
+ *                                       --> DONE
  *
- * The server does not record which proxy opened a backend. While another proxy's watchdog is connected to the database, the
- * scan therefore terminates nothing, and waits until the listed backends have exited. The scan is also incomplete while a
- * role accepts passwords (open_roles.h), or while one of the servers is unreachable.
+ * The server does not record which proxy opened a backend. While another proxy's watchdog is connected to the database,
+ * the scan therefore terminates nothing, and waits until the listed backends have exited. The scan is also incomplete
+ * while a role accepts passwords (open_roles.h), or while one of the servers is unreachable.
  *
  * All functions run on the proxy's loop. The queries run on a login worker, so they never delay the watchdog. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_SCAN_H

@@ -66,8 +66,8 @@ bool session_host_is_drained(const struct session_host *host);
 void session_host_close(struct session_host *host);
 /* Frees the sessions whose termination was never verified. Call it after the guard has been closed. */
 void session_host_free(struct session_host *host);
-/* Appends the process IDs of the sessions at `upstream`, as a PostgreSQL array with a final NUL. Returns false, and appends
- * nothing, while a login that began before `since_us` is in progress. */
+/* Appends the process IDs of the sessions at `upstream`, as a PostgreSQL array with a final NUL. Returns false, and
+ * appends nothing, while a login that began before `since_us` is in progress. */
 bool session_host_list_backends(const struct session_host *host, const struct upstream *upstream, int64_t since_us,
                                 struct buf *pids);
 

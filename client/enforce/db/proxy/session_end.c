@@ -71,7 +71,8 @@ void session_end_access(struct session *session, const char *failure)
     session_release_access(session, record, failure);
 }
 
-/* Sends the final error. `why` is the guard's code, optionally with a colon and a detail, or a sentence of the proxy. */
+/* Sends the final error. `why` is the guard's code, optionally with a colon and a detail, or a sentence of the
+ * proxy. */
 static void send_termination_error(struct session *session)
 {
     char message[300], code[32], hint[REASON_MESSAGE_SIZE];

@@ -16,9 +16,9 @@
 #define IS " operator(pg_catalog.=) "
 
 /* Fetches, in one round trip, the settings that this session inherited from its role, whether the role's password
- * has expired, and the backend's start time. All names are qualified, because search_path may lead to a user's operators. The isolation level is set,
- * because the inherited one may wait for other transactions. A superuser-only setting was made by a superuser, and is
- * kept. PL/pgSQL's settings are not listed until it has been loaded.
+ * has expired, and the backend's start time. All names are qualified, because search_path may lead to a user's
+ * operators. The isolation level is set, because the inherited one may wait for other transactions. A superuser-only
+ * setting was made by a superuser, and is kept. PL/pgSQL's settings are not listed until it has been loaded.
  *
  * The query also enables client_connection_check_interval, unless that is already configured. It is the only way for a
  * busy backend to detect that its client is gone when no watchdog is left to terminate it. */

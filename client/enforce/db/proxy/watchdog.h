@@ -4,10 +4,10 @@
  *   proxy --socketpair: track a backend, terminate it, renew the lease--> watchdog --SQL--> server
  *     '<----------- SEEN, GONE, READY, TROUBLE -------------------------------'
  *
- * It has its own connection to each server that has sessions (pg_servers.h). Through it, the watchdog finds each session's
- * server process (its backend) before the client receives any data. A backend that it cannot find could not be
- * terminated, because a pooler, a load balancer or a failover has intervened. A session is terminated when its backend
- * is gone, not when its connection is closed.
+ * It has its own connection to each server that has sessions (pg_servers.h). Through it, the watchdog finds each
+ * session's server process (its backend) before the client receives any data. A backend that it cannot find could not
+ * be terminated, because a pooler, a load balancer or a failover has intervened. A session is terminated when its
+ * backend is gone, not when its connection is closed.
  *
  * The watchdog terminates all sessions when the proxy dies, because a running statement would continue without a
  * client, and commit. While the proxy is frozen, it enforces the last limits that it has received (ORDER_ALLOW and

@@ -570,7 +570,8 @@ Test(lease, a_goodbye_does_not_hide_a_reported_session)
     finish_scenario(world);
 }
 
-/* The leader has decided the receipt for the first revocation, but the instance ends before that receipt is committed. */
+/* The leader has decided the receipt for the first revocation, but the instance ends before that receipt is
+ * committed. */
 Test(lease, a_goodbye_with_open_sessions_affects_only_the_unconfirmed_revocation)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
