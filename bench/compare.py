@@ -3,9 +3,9 @@
 
 Combines the results of a scripts/bench-peers session into DIR/report.md, DIR/report.json and plots in DIR/plots.
 
-A session consists of DIR/session.json and one JSON report of lapse-bench per run ("lapse-bench/1", docs/reference/benchmark-reports.md).
-Each ratio compares figures from the same round, because the performance of most machines drifts from hour to hour. The
-report shows the median of these ratios over all rounds.
+A session consists of DIR/session.json and one JSON report of lapse-bench per run ("lapse-bench/1",
+docs/reference/benchmark-reports.md). Each ratio compares figures from the same round, because the performance of most
+machines drifts from hour to hour. The report shows the median of these ratios over all rounds.
 """
 
 import json
@@ -94,7 +94,8 @@ def name_of(column):
 
 
 def ratios(ours, theirs):
-    """Returns `ours` / `theirs` for each round that has both figures. Omits rounds in which `theirs` is zero or negative."""
+    """Returns `ours` / `theirs` for each round that has both figures. Omits rounds in which `theirs` is zero or
+    negative."""
     return [ours[number] / theirs[number] for number in sorted(ours) if theirs.get(number, 0) > 0]
 
 
@@ -226,7 +227,8 @@ def compare(results):
     }
 
 
-# --- Markdown output ---------------------------------------------------------------------------------------------------
+# --- Markdown output
+# ---------------------------------------------------------------------------------------------------
 
 
 def number(value):
@@ -296,9 +298,11 @@ def head(report):
         "",
         f"Measured from {report['started']}, {report['rounds']} round{'s' if report['rounds'] != 1 else ''}; on "
         f"{machine.get('cores', '?')} cores of {machine.get('processor', '?')}, {machine.get('kernel', '?')}, data on "
-        f"{machine.get('file_system', '?')}. Each figure is the median over the rounds, followed by [minimum..maximum]. `*` marks "
+        f"{machine.get('file_system', '?')}. Each figure is the median over the rounds, "
+        "followed by [minimum..maximum]. `*` marks "
         "partial runs. Ratios are computed within each round. For times and memory, a ratio below 1 favours Lapse; for "
-        "throughput, a ratio above 1 does. The floor is the best result that this machine allows. docs/reference/benchmark-peers.md "
+        "throughput, a ratio above 1 does. The floor is the best result that this machine allows. "
+        "docs/reference/benchmark-peers.md "
         "describes what is measured and which figures are not comparable.",
         "",
     ]

@@ -1,4 +1,5 @@
-"""Draws the plots of a comparison with gnuplot: the latency distributions of all systems, and latency around a failure."""
+"""Draws the plots of a comparison with gnuplot: the latency distributions of all systems, and latency around a
+failure."""
 
 import shutil
 import subprocess

@@ -1,4 +1,5 @@
-"""Defines the rows of the comparison: the location of each figure in lapse-bench's JSON, and its performance targets."""
+"""Defines the rows of the comparison: the location of each figure in lapse-bench's JSON, and its performance
+targets."""
 
 import dataclasses
 
@@ -8,7 +9,8 @@ NOT_COMPARED = {("redis", "nowait")}
 
 @dataclasses.dataclass(frozen=True)
 class Aim:
-    """A performance target. `against` is a system's name, "best" (the best peer), "floor", or None for an absolute limit in the row's unit."""
+    """A performance target. `against` is a system's name, "best" (the best peer), "floor", or None for an absolute
+    limit in the row's unit."""
 
     factor: float
     against: str | None = None

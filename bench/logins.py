@@ -4,8 +4,9 @@
 Measures login latency while unauthenticated clients flood the login port.
 
 The setup has one node, an identity provider that responds after 100 ms, and 3,000 pending requests. Users log in one
-at a time with `lapse login` and a browser that confirms immediately. Other users, who are already logged in, renew their
-certificates. Meanwhile, attackers open 500 connections per second to the login port, from one address or from a thousand.
+at a time with `lapse login` and a browser that confirms immediately. Other users, who are already logged in, renew
+their certificates. Meanwhile, attackers open 500 connections per second to the login port, from one address or from a
+thousand.
 
 Prints a table in milliseconds. The exit code is 1 if a login or a renewal failed, or took a second or more.
 """
@@ -70,7 +71,8 @@ def build_invalid_login(n):
         }
     )
     return (
-        f"POST /lapse.v1.Authentication/LogIn HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}"
+        "POST /lapse.v1.Authentication/LogIn HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
+        f"Content-Length: {len(body)}\r\n\r\n{body}"
     ).encode()
 
 
@@ -166,7 +168,8 @@ def create_user(cluster, issuer, name):
 
 
 def measure(cluster, issuer, attack, args, row):
-    """Returns the durations of logins and of renewals in milliseconds (infinite for a failure), and the attack's connection rate."""
+    """Returns the durations of logins and of renewals in milliseconds (infinite for a failure), and the attack's
+    connection rate."""
     login = [
         LAPSE,
         "login",
@@ -211,7 +214,8 @@ def main():
         issuer.slow_s = PROVIDER_S
         cluster.browser.write_text('#!/bin/sh\nexec curl --silent --location --output /dev/null "$1"\n')
         print(
-            "| attack | connections per second | login: median; maximum, ms | renewal: median; maximum, ms |\n|---|---|---|---|"
+            "| attack | connections per second | login: median; maximum, ms | renewal: median; maximum, ms |\n"
+            "|---|---|---|---|"
         )
         for row, attack in enumerate(ATTACKS):
             if args.only and row not in args.only:

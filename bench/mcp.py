@@ -1,11 +1,12 @@
 #!/usr/bin/python3
 """Measures the latency that `lapse mcp` adds to a tool call.
 
-The setup has three nodes and the official MCP client and server. The client calls the tool "echo" in three ways, alternating after each
-call: directly, through the gateway with a plain grant, and through the gateway with a grant that counts its uses.
+The setup has three nodes and the official MCP client and server. The client calls the tool "echo" in three ways,
+alternating after each call: directly, through the gateway with a plain grant, and through the gateway with a grant that
+counts its uses.
 
-Prints a table of medians over the rounds, in milliseconds. "added" is the difference from the direct calls of the same round, followed by
-its minimum and maximum. The programs are taken from LAPSE_BUILD (default: build/).
+Prints a table of medians over the rounds, in milliseconds. "added" is the difference from the direct calls of the same
+round, followed by its minimum and maximum. The programs are taken from LAPSE_BUILD (default: build/).
 """
 
 import argparse

@@ -1,12 +1,13 @@
 #!/usr/bin/python3
 """Measures the latency that the check with `lapse agent` adds to a request, for each reverse proxy that is installed.
 
-Each proxy runs twice with its configuration from dist/: once unchanged, and once without the check. One client sends requests to both in
-turn, first over persistent connections and then over a new connection for each request. Run it as root, so that the agent tracks connections.
+Each proxy runs twice with its configuration from dist/: once unchanged, and once without the check. One client sends
+requests to both in turn, first over persistent connections and then over a new connection for each request. Run it as
+root, so that the agent tracks connections.
 
-Prints a table of medians over the rounds, in milliseconds. "added" is the difference between the two proxies in the same round, followed by
-its minimum and maximum. Caddy and Traefik are taken from PATH, and Lapse from LAPSE_BUILD (default: build/).
-"""
+Prints a table of medians over the rounds, in milliseconds. "added" is the difference between the two proxies in the
+same round, followed by its minimum and maximum. Caddy and Traefik are taken from PATH, and Lapse from LAPSE_BUILD
+(default: build/). """
 
 import argparse
 import contextlib

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 """Measures the time from a node failure until `lapse revoke` has returned with the confirmations of nine agents.
 
-Three nodes run with default settings, and each serves three `lapse agent` processes. In each round a node fails, and the command starts at once
-at a node that has not failed. The time includes the start of the command. Prints a table in milliseconds.
-The build is that of LAPSE_BUILD, otherwise build/.
+Three nodes run with default settings, and each serves three `lapse agent` processes. In each round a node fails, and
+the command starts at once at a node that has not failed. The time includes the start of the command. Prints a table in
+milliseconds. The build is that of LAPSE_BUILD, otherwise build/.
 """
 
 import argparse
@@ -108,7 +108,8 @@ def main():
                 time.sleep(max(WARM_UP_S - (time.monotonic() - started), 0))
             samples = [measure_round(cluster, agents, fault) for _ in range(options.rounds)]
             print(
-                f"| {fault} | {len(samples)} | {percentile(samples, 50):.0f} | {percentile(samples, 99):.0f} | {max(samples):.0f} |",
+                f"| {fault} | {len(samples)} | {percentile(samples, 50):.0f} | {percentile(samples, 99):.0f} | "
+                f"{max(samples):.0f} |",
                 flush=True,
             )
 

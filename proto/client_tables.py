@@ -4,7 +4,8 @@
   client_tables.py DESCRIPTORS SCHEMA.ini lapse_types.h rpc.h rpc.c
 
   lapse_types.h   The structs and enums of the public calls, with the comments of the .proto files. It is installed.
-  rpc.h           All other structs and enums, the codec tables (client/lib/codec.h) and the prototypes of the internal calls.
+  rpc.h           All other structs and enums, the codec tables (client/lib/codec.h) and the prototypes of the internal
+                  calls.
   rpc.c           The tables and the functions.
 
 C names are derived from the names in the .proto files. client/lib/schema.ini lists the calls and the exceptions."""
@@ -84,7 +85,8 @@ def bare(name):
 
 
 def c_comment(text, indent=""):
-    """Formats the text of a .proto comment as a C comment. A resource pattern such as db/* must not open a nested comment."""
+    """Formats the text of a .proto comment as a C comment. A resource pattern such as db/* must not open a nested
+    comment."""
     lines = textwrap.wrap(
         " ".join(text.split()).replace("/*", "/\\*").replace("*/", "*\\/"), 114 - len(indent), break_on_hyphens=False
     )
@@ -196,7 +198,10 @@ class Enum:
             f'    case {number}:\n        return "{value.removeprefix(shared)}";\n'
             for number, value in self.values.items()
         )
-        return f'\n{self.signature}\n{{\n    switch ((int)value) {{\n{cases}    default:\n        return "UNKNOWN";\n    }}\n}}\n'
+        return (
+            f'\n{self.signature}\n{{\n    switch ((int)value) {{\n{cases}    default:\n        return "UNKNOWN";\n'
+            "    }\n}\n"
+        )
 
 
 class Struct:
@@ -226,7 +231,8 @@ class Struct:
                 f".count_max = {self.schema.count_max(self.name, field.name)}",
             ]
         elif kind not in ("STRING", "BYTES") and field.HasField("oneof_index") and not self.name.endswith("Request"):
-            # A received field of a oneof can be present and 0. The encoder needs no flag: it sends the field that is not empty.
+            # A received field of a oneof can be present and 0. The encoder needs no flag: it sends the field that is
+            # not empty.
             companion = f"    bool has_{member};\n"
             more += [f".presence_offset = offsetof(struct {self.c_name}, has_{member})"]
         comment = c_comment(self.schema.comments[f"{self.name}.{field.name}"], "    ")
@@ -316,7 +322,8 @@ class Call:
 
     def signature(self, suffix, parameters):
         return (
-            f"lapse_result {self.function}{suffix}(struct lapse_client *client, const struct {self.input.c_name} *args, uint32_t timeout_ms,\n"
+            f"lapse_result {self.function}{suffix}(struct lapse_client *client, const struct {self.input.c_name} "
+            "*args, uint32_t timeout_ms,\n"
             f"    {parameters}, struct lapse_error *error)"
         )
 
@@ -334,7 +341,10 @@ class Call:
             else f"\n{c_comment(self.schema.comments[self.name])}{self.blocking()} LAPSE_MUST_USE;\n"
         )
         if "async" in self.flags:
-            text += f"\ntypedef void (*{self.function}_cb)(void *arg, const struct {self.output.c_name} *result, const struct lapse_error *error);\n"
+            text += (
+                f"\ntypedef void (*{self.function}_cb)(void *arg, const struct {self.output.c_name} *result, "
+                "const struct lapse_error *error);\n"
+            )
             text += f"{self.asynchronous()} LAPSE_MUST_USE;\n"
         return text
 

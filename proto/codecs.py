@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""Generates C functions that encode and decode protobuf messages as plain structs (docs/design/store.md#schemas-and-codecs).
+"""Generates C functions that encode and decode protobuf messages as plain structs
+(docs/design/store.md#schemas-and-codecs).
 
   codecs.py DESCRIPTORS MESSAGES.ini OUTPUT.h OUTPUT.c
 
-Each section of MESSAGES.ini names a message of the descriptors. For each one, the script generates these functions, which do
-not allocate memory:
+Each section of MESSAGES.ini names a message of the descriptors. For each one, the script generates these functions,
+which do not allocate memory:
 
   void NAME_write(struct wire_writer *out, const struct STRUCT *value)
       Encodes the fields in ascending order, and omits empty fields.
@@ -14,8 +15,8 @@ not allocate memory:
       Decodes into a zeroed struct. Returns false unless the bytes are exactly as NAME_write encodes them; the struct's
       contents are then undefined.
 
-A field maps to the struct member of the same name. A repeated field maps to an array, whose size is the limit, and to the
-count n_MEMBER. A number in a oneof also has the flag has_MEMBER, because it can be present and 0.
+A field maps to the struct member of the same name. A repeated field maps to an array, whose size is the limit, and to
+the count n_MEMBER. A number in a oneof also has the flag has_MEMBER, because it can be present and 0.
 
 MESSAGES.ini has one section for the whole file, and one for each message:
 
@@ -23,7 +24,8 @@ MESSAGES.ini has one section for the whole file, and one for each message:
   include = HEADERS          The headers that declare the structs.
   header = HEADERS           The headers that OUTPUT.c includes, among them OUTPUT.h.
   uses = OTHER.ini           Another file whose codecs may be used for fields. The path is relative to MESSAGES.ini.
-  numbers = lapse.v1:FIELD   Declares constants for a package's field numbers, such as FIELD_EVENT_GRANT for Event.grant.
+  numbers = lapse.v1:FIELD   Declares constants for a package's field numbers, such as FIELD_EVENT_GRANT for
+                             Event.grant.
 
   [lapse.disk.v1.GrantTerms]
   prefix = terms             The prefix of the functions. The default is the message's name, such as grant_terms.
@@ -32,41 +34,45 @@ MESSAGES.ini has one section for the whole file, and one for each message:
   only = write               Generates only the encoder (write) or only the decoder (read). The default is both.
   clear = yes                Also generates NAME_clear(value), which resets the struct as if it had been decoded from an
                              empty message. It does not clear the elements of lists.
-  parts = own:1 shared:8     Also generates NAME_write_own for fields 1 to 7, and NAME_write_shared for the other fields.
+  parts = own:1 shared:8     Also generates NAME_write_own for fields 1 to 7, and NAME_write_shared for the other
+                             fields.
   check = yes                NAME_read also validates the result with a hand-written function, bool NAME_check(value).
   union = FIELD              Makes the struct a tagged union. FIELD is an enum that determines which other fields may be
                              present. Add the following line for each enum value that has such fields.
   VALUE = FIELD FIELD        Puts these fields into the member `value`, of type struct NAME_value. Their numbers must be
                              greater than those of the fields that all enum values share.
   hash = yes                 Also generates uint64_t NAME_hash(hash, value). Each nested message needs this option, too.
-  oneof = ONEOF              With struct = new, declares a tagged union of the messages in this oneof, exactly one of which
-                             is required. It generates `enum NAME_ONEOF`, the member ONEOF, NAME_ONEOF_name(), and a
-                             `struct NAME_ALTERNATIVE` for each alternative. NAME_read zeroes the alternative that it
+  oneof = ONEOF              With struct = new, declares a tagged union of the messages in this oneof, exactly one of
+                             which is required. It generates `enum NAME_ONEOF`, the member ONEOF, NAME_ONEOF_name(), and
+                             a `struct NAME_ALTERNATIVE` for each alternative. NAME_read zeroes the alternative that it
                              decodes. In an alternative, a message of another package gets the option `encoded`.
   ALTERNATIVE.FIELD = OPTIONS
                              Sets the options of a field of an alternative. *.FIELD applies to all alternatives.
-  accessors = FIELD FIELD    Generates NAME_has_FIELD, NAME_get_FIELD and NAME_set_FIELD for fields that have the same meaning
-                             in several alternatives. The name `object` selects the message of another package.
-  layout = yes               Generates a `struct message_layout` for this message and for each message that it can contain.
+  accessors = FIELD FIELD    Generates NAME_has_FIELD, NAME_get_FIELD and NAME_set_FIELD for fields that have the same
+                             meaning in several alternatives. The name `object` selects the message of another package.
+  layout = yes               Generates a `struct message_layout` for this message and for each message that it can
+                             contain.
 
 A line FIELD = OPTIONS in a message's section sets these options for one field:
 
-  MEMBER          The member's name, or a path such as binding.spiffe_id, if it differs from the field's name. "." stores the
-                  fields of a nested message in the same struct.
+  MEMBER          The member's name, or a path such as binding.spiffe_id, if it differs from the field's name. "."
+                  stores the fields of a nested message in the same struct.
   -               The struct has no such member. The field is never encoded, and the decoder rejects it.
   max:N           The maximum value of a number, length of a string, or count of a repeated message.
   required        The decoder rejects a message without this field.
   always:N        The field always has the value N, and the struct has no member for it.
   text            The decoder rejects a value for which slice_is_text() is false.
-  ahead           The field is a time from a caller, which may be negative (time_of_caller). Other numbers may not be negative.
+  ahead           The field is a time from a caller, which may be negative (time_of_caller). Other numbers may not be
+                  negative.
   pointer         The member points to the nested message, and is NULL if the message is absent.
   encoded         The member is a slice of the encoded nested message. The code that decodes it must validate it.
   list            The member points to an array of any length. NAME_read allocates it in `arena`, its third argument.
   count:MEMBER    The member that holds the count of a repeated field, if it is not n_MEMBER.
-  walk            The member is a slice of a repeated field's items, each encoded by NAME_put. NAME_read validates the items
-                  without storing them, so that ITEM_next(&slice, &item) later returns false only at the end.
+  walk            The member is a slice of a repeated field's items, each encoded by NAME_put. NAME_read validates the
+                  items without storing them, so that ITEM_next(&slice, &item) later returns false only at the end.
   write:FUNCTION  FUNCTION(out, number, value) encodes the field.
-  type:STRUCT     With struct = new, sets the type of a member that is not a slice, or is a smaller number (type:uint8_t).
+  type:STRUCT     With struct = new, sets the type of a member that is not a slice, or is a smaller number
+                  (type:uint8_t).
   enum:ENUM       With struct = new, gives the member this enum type.
   unhashed        NAME_hash omits the field.
 """
@@ -95,7 +101,10 @@ def snake(name):
 
 def read_case(member, test, required):
     counted = "            missing--;\n" if required else ""
-    return f"        case {member.number}: /* {member.field.name} */\n            good = {test};\n{counted}            break;\n"
+    return (
+        f"        case {member.number}: /* {member.field.name} */\n            good = {test};\n"
+        f"{counted}            break;\n"
+    )
 
 
 class Schema:
@@ -273,7 +282,10 @@ class Codec:
         if "pointer" in m:
             return f"    if (value->{m.name} != NULL)\n" + self.put_one(m, "", f"value->{m.name}", "        ", True)
         if m.optional:
-            return f"    if (value->has_{m.name})\n        wire_put_present_uint(out, {m.number}, (uint64_t)value->{m.name});\n"
+            return (
+                f"    if (value->has_{m.name})\n"
+                f"        wire_put_present_uint(out, {m.number}, (uint64_t)value->{m.name});\n"
+            )
         return self.put_one(m, f"value->{m.name}", m.at, "    ", False)
 
     def put_one(self, m, value, address, indent, always):
@@ -308,7 +320,8 @@ class Codec:
         fields = self.write_fields(first, end)
         if self.variants:
             cases = (
-                f"    case {v.tag}: /* {v.value} */\n        {v.name}_write(out, &value->{v.value.lower()});\n        break;\n"
+                f"    case {v.tag}: /* {v.value} */\n        {v.name}_write(out, &value->{v.value.lower()});\n"
+                "        break;\n"
                 for v in self.variants
             )
             fields += f"    switch ((uint32_t)value->{self.tag()}) {{\n{''.join(cases)}    }}\n"
@@ -322,7 +335,8 @@ class Codec:
     def read_variant(self):
         """Returns the C function that decodes the fields that depend on the tag."""
         cases = (
-            f"    case {v.tag}: /* {v.value} */\n        return {v.name}_read(rest, READ_PART(value->{v.value.lower()}));\n"
+            f"    case {v.tag}: /* {v.value} */\n"
+            f"        return {v.name}_read(rest, READ_PART(value->{v.value.lower()}));\n"
             for v in self.variants
         )
         return f"""static bool {self.name}_read_variant(struct slice rest, struct {self.struct} *value)
@@ -354,7 +368,10 @@ class Codec:
             else "field.value > 0"
         )
         wire = "WIRE_BYTES" if m.is_message else "WIRE_VARINT"
-        return f"{m.count} < {m.options.get('max', 'UINT32_MAX')} && field.type == {wire} && {inner} && read_item(&value->{m.name}, &{m.count}, at, in.at)"
+        return (
+            f"{m.count} < {m.options.get('max', 'UINT32_MAX')} && field.type == {wire} && {inner} && "
+            f"read_item(&value->{m.name}, &{m.count}, at, in.at)"
+        )
 
     def take(self, m):
         if "walk" in m:
@@ -379,7 +396,10 @@ class Codec:
         if m.is_message:
             inner = self.inner(m)
             filled = "" if m.repeated else " && field.bytes.len > 0"
-            return f"field.type == WIRE_BYTES{filled} && {inner.name}_read(field.bytes, {address}{', arena' if inner.needs_arena() else ''})"
+            return (
+                f"field.type == WIRE_BYTES{filled} && {inner.name}_read(field.bytes, "
+                f"{address}{', arena' if inner.needs_arena() else ''})"
+            )
         if "ahead" in m:
             return f"read_moment(&field, &{value})"
         if kind in NUMBERS:
@@ -406,7 +426,10 @@ class Codec:
             loop = "for (const uint8_t *at = in.at; wire_next(&in, &field); at = in.at)"
         if self.variants:
             first = min(m.number for v in self.variants for m in v.members)
-            split = f"        if (field.number >= {first}) {{\n            rest = slice_of(at, (size_t)(in.end - at));\n            break;\n        }}\n"
+            split = (
+                f"        if (field.number >= {first}) {{\n            rest = slice_of(at, (size_t)(in.end - at));\n"
+                "            break;\n        }\n"
+            )
         end += " && missing == 0" if required else ""
         end += f" && {self.name}_read_variant(rest, value)" if self.variants else ""
         end += f" && {self.name}_check(value)" if self.checks else ""
@@ -464,7 +487,8 @@ class Codec:
 
 
 class OneofCodec(Codec):
-    """A message with common fields and a oneof of messages, as a tagged union. The oneof has the lower field numbers."""
+    """A message with common fields and a oneof of messages, as a tagged union. The oneof has the lower field
+    numbers."""
 
     def __init__(self, full_name, section, schema, codecs):
         words = dict(section)
@@ -526,7 +550,10 @@ class OneofCodec(Codec):
         )
         if self.layouts:
             text += "".join(f"extern const struct message_layout {layout_name(name)};\n" for name in self.layouts)
-            text += f"#define {self.name.upper()}_LAYOUT_FIELDS {sum(len(self.schema.messages[name].field) for name in self.layouts)}\n"
+            text += (
+                f"#define {self.name.upper()}_LAYOUT_FIELDS "
+                f"{sum(len(self.schema.messages[name].field) for name in self.layouts)}\n"
+            )
         return text
 
     # --- Source
@@ -585,7 +612,8 @@ class OneofCodec(Codec):
                 ),
                 (
                     f"{kind} {self.name}_get_{name}(const {struct} *value)",
-                    f"if (!{has}(value->{tag}))\n        return ({kind}){{0}};\n    return *(const {kind} *)((const char *)value + {table}[value->{tag}]);",
+                    f"if (!{has}(value->{tag}))\n        return ({kind}){{0}};\n"
+                    f"    return *(const {kind} *)((const char *)value + {table}[value->{tag}]);",
                 ),
                 (
                     f"void {self.name}_set_{name}({struct} *value, {kind} {name})",
@@ -608,7 +636,10 @@ class OneofCodec(Codec):
             f"{{{f.number}, {'&' + layout_name(f.type_name) if f.type == Field.TYPE_MESSAGE else 'NULL'}}}, "
             for f in fields
         )
-        return f"const struct message_layout {layout_name(name)} = {{(const struct field_layout[]){{{rows}{{0, NULL}}}}}};\n"
+        return (
+            f"const struct message_layout {layout_name(name)} = {{(const struct field_layout[]){{{rows}{{0, "
+            "NULL}}};\n"
+        )
 
     def bodies(self):
         parts = []

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Generates the lists of a grant's attributes: grant_attributes.py DESCRIPTORS OUTPUT.h
 
-An attribute is an optional string or uint32 that the requester sets and that the cluster stores and returns. It is a field
-of lapse.disk.v1.GrantTerms whose comment ends with a marker (docs/internals/add-a-field.md):
+An attribute is an optional string or uint32 that the requester sets and that the cluster stores and returns. It is a
+field of lapse.disk.v1.GrantTerms whose comment ends with a marker (docs/internals/add-a-field.md):
 
     // The ticket that this request refers to.
     // +attribute max=LIMIT_TICKET level=1
@@ -54,7 +54,8 @@ def parse_attribute(field, comment, messages):
     marker = MARKER.fullmatch(comment)
     if marker is None or field.type not in LISTS or field.label == Field.LABEL_REPEATED:
         sys.exit(
-            f'{STORED_IN}.{field.name}: an attribute must be a string or uint32 with a description and "+attribute max=N level=N"'
+            f'{STORED_IN}.{field.name}: an attribute must be a string or uint32 with a description and "+attribute '
+            'max=N level=N"'
         )
     for name in PUBLISHED_IN:
         if not any(

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Generates the OpenAPI 3.1 description of the JSON API of lapse.v1: openapi.py DESCRIPTORS VERSION OUTPUT.json
 
-DESCRIPTORS is a FileDescriptorSet with source info, so the comments of the .proto files become descriptions. The top-level description states the rules that apply to
-all methods, which proto/api/json_call.h implements."""
+DESCRIPTORS is a FileDescriptorSet with source info, so the comments of the .proto files become descriptions. The
+top-level description states the rules that apply to all methods, which proto/api/json_call.h implements."""
 
 import json
 import sys

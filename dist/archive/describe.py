@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Usage: describe.py TREE VERSION <ORIGINS
 
-Adds the licences of the bundled libraries, the list of their sources and a CycloneDX 1.5 SBOM to the archive's directory TREE. Each line of ORIGINS
-has a file of this Debian system, a tab, and its path in TREE. For a static library, that path is the directory of the programs that contain it."""
+Adds the licences of the bundled libraries, the list of their sources and a CycloneDX 1.5 SBOM to the archive's
+directory TREE. Each line of ORIGINS has a file of this Debian system, a tab, and its path in TREE. For a static
+library, that path is the directory of the programs that contain it."""
 
 import collections
 import hashlib
@@ -43,7 +44,8 @@ def find_package(file):
     owner = re.search(r"^(\S+): ", query("--search", path, path.removeprefix("/usr")), re.M)
     if owner is None:
         sys.exit(
-            f"cannot determine the licence of {file}, because it belongs to no Debian package; build with Debian's library"
+            f"cannot determine the licence of {file}, because it belongs to no Debian package; "
+            "build with Debian's library"
         )
     return Package(
         *query(
@@ -67,13 +69,17 @@ def format_sources(tree, packages):
 
 
 def describe_package(tree, package, paths):
-    """Returns the component of a package. Vulnerability scanners find Debian's advisories by the qualifiers of its package URL."""
+    """Returns the component of a package. Vulnerability scanners find Debian's advisories by the qualifiers of its
+    package URL."""
     qualifiers = {
         "arch": package.architecture,
         "distro": f"{SYSTEM['ID']}-{SYSTEM['VERSION_ID']}",
         "upstream": f"{package.source}@{package.source_version}",
     }
-    url = f"pkg:deb/{SYSTEM['ID']}/{urllib.parse.quote(package.name)}@{urllib.parse.quote(package.version)}?{urllib.parse.urlencode(qualifiers)}"
+    url = (
+        f"pkg:deb/{SYSTEM['ID']}/{urllib.parse.quote(package.name)}@{urllib.parse.quote(package.version)}"
+        f"?{urllib.parse.urlencode(qualifiers)}"
+    )
     files = [
         {
             "type": "file",

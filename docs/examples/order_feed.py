@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Usage: order_feed.py PORT
 
-Sends an endless HTTP response to each client on loopback. The quickstart and the tutorial protect this service with tcp_proxy.py."""
+Sends an endless HTTP response to each client on loopback. The quickstart and the tutorial protect this service with
+tcp_proxy.py."""
 import itertools, socketserver, sys, time
 
 

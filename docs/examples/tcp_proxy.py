@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A TCP proxy that checks each connection with Lapse, and closes it when its grant expires or is revoked. See docs/guides/custom-proxies.md.
+"""A TCP proxy that checks each connection with Lapse, and closes it when its grant expires or is revoked. See
+docs/guides/custom-proxies.md.
 
     tcp_proxy.py PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY CA-FILE
 
@@ -22,9 +23,8 @@ def cut(name):
     for side in connections.get(name, []):
         sock = side.get_extra_info("socket")
         if sock is not None and sock.fileno() != -1:  # One side may already be closed.
-            sock.setsockopt(
-                socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
-            )  # Discard the kernel's send buffer.
+            # Discard the kernel's send buffer.
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             side.transport.abort()
 
 
@@ -46,9 +46,8 @@ async def follow_agent():
             print("lost the connection to the agent:", error, file=sys.stderr)
         program.clear()
         before = list(connections)  # Close the existing connections, because a new stream confirms that none are open.
-        while any(
-            name in connections for name in before
-        ):  # The agent denies new connections until the stream is reopened.
+        # The agent denies new connections until the stream is reopened.
+        while any(name in connections for name in before):
             [cut(name) for name in before]
             await asyncio.sleep(0.1)
         await asyncio.sleep(1)
@@ -65,9 +64,8 @@ async def pass_on(reader, writer):
 
 async def serve(reader, writer):
     name = "{}:{}".format(*writer.get_extra_info("peername"))
-    sides = connections[name] = [
-        writer
-    ]  # Record the connection first, because a close event can precede the response to the check.
+    # Record the connection first, because a close event can precede the response to the check.
+    sides = connections[name] = [writer]
     try:
         who = ssl.DER_cert_to_PEM_cert(writer.get_extra_info("ssl_object").getpeercert(True))
         question = {"connection": name, "certificate": who, "resource": RESOURCE, "action": "connect"}
@@ -79,16 +77,16 @@ async def serve(reader, writer):
         close(writer)
         await asyncio.gather(*(side.wait_closed() for side in sides), return_exceptions=True)
         del connections[name]
-        await ask(
-            "/v1/connections", {"ended": name}
-        )  # Report only after both sockets are closed, because a revocation waits for this.
+        # Report only after both sockets are closed, because a revocation waits for this.
+        await ask("/v1/connections", {"ended": name})
 
 
 async def main():
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=CA_FILE)
     tls.load_cert_chain(CERTIFICATE, KEY)
     tls.verify_mode = ssl.CERT_REQUIRED
-    # Bind the port before opening the stream. A new stream confirms that the previous run has exited, and a free port proves it.
+    # Bind the port before opening the stream. A new stream confirms that the previous run has exited, and a free port
+    # proves it.
     server = await asyncio.start_server(serve, "127.0.0.1", PORT, ssl=tls)
     await asyncio.gather(server.serve_forever(), follow_agent())
 

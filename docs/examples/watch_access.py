@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""Follows one access with Grants.Watch, and prints "allow" or "deny" whenever the decision changes. See docs/guides/integrate-a-proxy.md.
+"""Follows one access with Grants.Watch, and prints "allow" or "deny" whenever the decision changes. See
+docs/guides/integrate-a-proxy.md.
 
     watch_access.py SUBJECT RESOURCE ACTION
 
-The subject must be a canonical name, such as user:dev1. The environment variables LAPSE_ENDPOINTS, LAPSE_CERTIFICATE, LAPSE_KEY and
-LAPSE_CA_FILE configure the client. The package lapse.v1 is generated from proto/lapse/v1."""
+The subject must be a canonical name, such as user:dev1. The environment variables LAPSE_ENDPOINTS, LAPSE_CERTIFICATE,
+LAPSE_KEY and LAPSE_CA_FILE configure the client. The package lapse.v1 is generated from proto/lapse/v1."""
 import itertools, os, pathlib, queue, sys, threading, time
 
 import grpc
@@ -24,10 +25,11 @@ class Cache:
 
     def __init__(self):
         self.grants, self.locks, self.is_complete = {}, {}, False
+        # The local time and the cluster time of the last progress message.
         self.progress_at, self.progress_ms = (
             None,
             0,
-        )  # The local time and the cluster time of the last progress message.
+        )
 
     def apply(self, message):
         kind, event = message.WhichOneof("kind"), message.event

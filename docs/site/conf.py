@@ -1,4 +1,5 @@
-"""Configures Sphinx for the pages that docs/site/sources.py assembles. The site uses Sphinx because its search needs no server."""
+"""Configures Sphinx for the pages that docs/site/sources.py assembles. The site uses Sphinx because its search needs no
+server."""
 
 project = "Lapse"
 extensions = ["myst_parser", "sphinx_copybutton"]

@@ -6,7 +6,8 @@ ABOUT = """[Set up monitoring](operations/monitoring.md) explains how to collect
 point or a probe serves them at the `listen` address in its `[metrics]` section."""
 TABLE = "node/shared/metrics.h"  # to which docs/README.md links: it has most of them
 NAMED = re.compile(
-    r'(?:(\w+), )?"((?:lapse|grpc|process)_\w+)",\s*(?:\d+,\s*)?(?:"(counter|gauge|histogram)",\s*)?((?:"(?:[^"\\]|\\.)*"\s*)+)'
+    r'(?:(\w+), )?"((?:lapse|grpc|process)_\w+)",\s*(?:\d+,\s*)?(?:"(counter|gauge|histogram)",\s*)?((?:"(?:[^"\\]|'
+    r'\\.)*"\s*)+)'
 )
 PROGRAMS = (("Nodes", "node"), ("Enforcement points and the prober", "client"), ("All programs", "base"))
 
@@ -14,9 +15,8 @@ PROGRAMS = (("Nodes", "node"), ("Enforcement points and the prober", "client"), 
 def rows(folder):
     found = {}
     for path in sorted([*folder.rglob("*.c"), *folder.rglob("*.h")]):
-        code = re.sub(
-            r"\s*\\\n\s*", " ", path.read_text(encoding="utf-8")
-        )  # Joins the continuation lines of the macros that declare metrics.
+        # Joins the continuation lines of the macros that declare metrics.
+        code = re.sub(r"\s*\\\n\s*", " ", path.read_text(encoding="utf-8"))
         for kind, name, explicit, text in NAMED.findall(code):
             words = "".join(re.findall(r'"((?:[^"\\]|\\.)*)"', text)).replace("|", "\\|")
             if " " in words:

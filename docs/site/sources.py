@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Usage: sources.py SOURCE MANUAL OUT
 
-Assembles the input for Sphinx in OUT from the Markdown files, the manual pages, and the generated API and metrics references.
-README.md becomes the home page, and the lists in docs/README.md become the menu. MANUAL is the generated lapse.1."""
+Assembles the input for Sphinx in OUT from the Markdown files, the manual pages, and the generated API and metrics
+references. README.md becomes the home page, and the lists in docs/README.md become the menu. MANUAL is the generated
+lapse.1."""
 
 import html
 import os
@@ -33,7 +34,8 @@ def manual_name(manual):
 
 
 def manual_page(path):
-    """Converts a manual page. Its headings become Markdown, so that they appear in the menu. The body remains HTML with mandoc's anchors."""
+    """Converts a manual page. Its headings become Markdown, so that they appear in the menu. The body remains HTML with
+    mandoc's anchors."""
     body = subprocess.run(
         ["mandoc", "-T", "html", "-O", f"fragment,man=%N.%S.html;{DEBIAN}", path.name],
         cwd=path.parent,

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Tests the archive's programs on another system. run.sh prepares that system and runs this file.
 
-The programs in LAPSE_BUILD change their root directory to ARCHIVE_SYSTEM, and start those of ARCHIVE_TREE through a symbolic link. Only /tmp is shared
-with this process. A DNS server resolves every name below example.org to the loopback address."""
+The programs in LAPSE_BUILD change their root directory to ARCHIVE_SYSTEM, and start those of ARCHIVE_TREE through a
+symbolic link. Only /tmp is shared with this process. A DNS server resolves every name below example.org to the loopback
+address."""
 
 import contextlib
 import ctypes
@@ -39,7 +40,8 @@ LAST_SYSCALL_OF_LINUX_5_9 = 439
 
 
 def disable_newer_syscalls():
-    """Installs a seccomp filter with which the system calls that Linux 5.9 lacks fail with ENOSYS, in this process and its descendants."""
+    """Installs a seccomp filter with which the system calls that Linux 5.9 lacks fail with ENOSYS, in this process and
+    its descendants."""
     load_number, jump_if_greater, finish, allow, fail = 0x20, 0x25, 0x06, 0x7FFF0000, 0x00050000
     set_no_new_privs, set_seccomp, mode_filter = 38, 22, 2
     steps = (
@@ -183,7 +185,8 @@ class Programs(unittest.TestCase):
         provisioner = Provisioner(
             self.cluster,
             "provisioner",
-            f"[database orders]\nkind = mariadb\nresource = db/prod/orders\nserver = {options}\nrole.read = orders_read\n",
+            f"[database orders]\nkind = mariadb\nresource = db/prod/orders\nserver = {options}\n"
+            "role.read = orders_read\n",
         )
         for line, expected in ("", "client_ed25519 could not be loaded"), (
             f"plugin-dir = {TREE}/lib/mariadb\n",

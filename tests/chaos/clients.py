@@ -5,8 +5,8 @@ Each subclass of Access implements two observations:
     open_session()  makes one attempt to start a long-running session, and returns whether the resource admitted it
     is_open()       returns whether any admitted session still exists at the resource
 
-Both return True only on evidence that was produced after the call began. A slow observer can therefore miss a violation, but cannot invent one.
-"""
+Both return True only on evidence that was produced after the call began. A slow observer can therefore miss a
+violation, but cannot invent one. """
 
 import contextlib
 import http.client
@@ -29,9 +29,8 @@ class Access:
 
     def __init__(self, deployment, point, user):
         self.deployment, self.point, self.user = deployment, point, user
-        self.resources = (
-            contextlib.ExitStack()
-        )  # Client connections and accounts that are released when the user's visit (see workload.py) finishes.
+        # Client connections and accounts that are released when the user's visit (see workload.py) finishes.
+        self.resources = contextlib.ExitStack()
         self.grant = self.token = None
         self.expired_by = None  # For a short grant: a time at which its deadline has certainly passed.
         self.is_revoked = False
@@ -53,7 +52,9 @@ class Access:
 class WebAccess(Access):
     """A WebSocket through nginx. It is open while newly sent bytes are echoed."""
 
-    is_audited = False  # The audit log has no session records for this access, because the agent reports web requests only as uses of a grant.
+    # The audit log has no session records for this access, because the agent reports web requests only as uses of a
+    # grant.
+    is_audited = False
 
     def __init__(self, deployment, point, user):
         super().__init__(deployment, point, user)
@@ -108,7 +109,10 @@ class ProxyAccess(DatabaseAccess):
     needs_token = True
 
     def conninfo(self):
-        return f"host=127.0.0.1 port={self.point.program.port} user=read dbname=orders sslmode=require password={self.token}"
+        return (
+            f"host=127.0.0.1 port={self.point.program.port} user=read dbname=orders sslmode=require "
+            f"password={self.token}"
+        )
 
 
 class ProvisionedAccess(DatabaseAccess):
@@ -124,7 +128,8 @@ class ProvisionedAccess(DatabaseAccess):
 
 
 class ToolAccess(Access):
-    """A call of a tool that never returns and ignores cancellation. It is open while the process table lists its server."""
+    """A call of a tool that never returns and ignores cancellation. It is open while the process table lists its
+    server."""
 
     resource = "mcp/tools/*"
     action = "call"

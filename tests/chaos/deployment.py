@@ -1,4 +1,5 @@
-"""The system under test: three nodes and five enforcement points, each in its own network namespace, and the resources behind the points.
+"""The system under test: three nodes and five enforcement points, each in its own network namespace, and the resources
+behind the points.
 
     client -> nginx + lapse agent (web1, web2) -> WebSocket echo server
     psql   -> lapse proxy                      -> PostgreSQL, database "postgres"
@@ -35,7 +36,8 @@ GRANT CONNECT ON DATABASE stock TO lapse_provisioner, stock_read;
 
 
 class Member:
-    """A node or an enforcement point. `program` is the harness's object for it, which has `start`, `process` and `log_path`."""
+    """A node or an enforcement point. `program` is the harness's object for it, which has `start`, `process` and
+    `log_path`."""
 
     def __init__(self, name, kind, place, program, stop_signal=signal.SIGTERM):
         self.name, self.kind, self.place, self.program, self.stop_signal = name, kind, place, program, stop_signal
@@ -57,7 +59,8 @@ class Member:
         return self.program.kill(number) if self.kind == "node" else self.program.stop(number)
 
     def helper_pids(self):
-        """Returns the descendants that run `lapse` or one of its executables: the proxy's watchdog, the gateway's supervisors, the agent's privileged helper."""
+        """Returns the descendants that run `lapse` or one of its executables: the proxy's watchdog, the gateway's
+        supervisors, the agent's privileged helper."""
 
         def descendants(pid):
             for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
@@ -177,7 +180,8 @@ action = read
         return Member(name, "agent", place, Process(name, self.dir, LAPSE, "agent", "--config", config))
 
     def configure_provisioner(self, database):
-        """Writes the provisioner's file for one database, "stock" or "archive". The file takes effect at the next start."""
+        """Writes the provisioner's file for one database, "stock" or "archive". The file takes effect at the next
+        start."""
         return Provisioner(
             self.cluster,
             "pg-provisioner",

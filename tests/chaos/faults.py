@@ -1,4 +1,5 @@
-"""Faults, and the random choice among them. A fault is a context manager: it is in effect during the block, and is repaired afterwards."""
+"""Faults, and the random choice among them. A fault is a context manager: it is in effect during the block, and is
+repaired afterwards."""
 
 import collections
 import contextlib
@@ -7,7 +8,8 @@ import signal
 import threading
 import time
 
-# Some faults are shorter than a lease (3 s). The longest ones outlast a lease plus the time that a point has to terminate sessions (3 s).
+# Some faults are shorter than a lease (3 s). The longest ones outlast a lease plus the time that a point has to
+# terminate sessions (3 s).
 DURATIONS_S = (0.1, 0.5, 1.5, 4, 4, 7)
 PAUSE_MAX_S = 7
 
@@ -27,9 +29,8 @@ def suspended(pids):
 class Faults:
     def __init__(self, deployment, timeline, oracles):
         self.deployment, self.timeline, self.oracles = deployment, timeline, oracles
-        self.cuts = (
-            collections.Counter()
-        )  # Maps (source, destination) to the number of active partitions that drop packets in that direction.
+        # Maps (source, destination) to the number of active partitions that drop packets in that direction.
+        self.cuts = collections.Counter()
         self.cuts_lock = threading.Lock()
 
     @contextlib.contextmanager
@@ -71,8 +72,8 @@ class Faults:
 
     @contextlib.contextmanager
     def partition(self, some, others, direction="both"):
-        """Silently drops the packets between two groups of members. `direction` is "out" (packets from `some`), "in" (packets to `some`) or
-        "both"."""
+        """Silently drops the packets between two groups of members. `direction` is "out" (packets from `some`), "in"
+        (packets to `some`) or "both"."""
         outgoing = [(a.place, b.place) for a in some for b in others]
         incoming = [(b, a) for a, b in outgoing]
         routes = {"both": outgoing + incoming, "out": outgoing, "in": incoming}[direction]
@@ -94,8 +95,8 @@ class Faults:
 
     @contextlib.contextmanager
     def restart_twice(self, point, uptime_s):
-        """Kills the enforcement point and restarts it. Stops the new process after `uptime_s`, possibly before it has cleaned up the killed
-        process's sessions."""
+        """Kills the enforcement point and restarts it. Stops the new process after `uptime_s`, possibly before it has
+        cleaned up the killed process's sessions."""
         with self.controlling("restart twice", [point]):
             self.terminate(point, signal.SIGKILL)
             point.start()
@@ -106,7 +107,8 @@ class Faults:
 
     @contextlib.contextmanager
     def freeze_container(self, point):
-        """Freezes the point together with its helper processes, as `docker pause` does. The resource continues to run."""
+        """Freezes the point together with its helper processes, as `docker pause` does. The resource continues to
+        run."""
         with self.controlling("freeze container", [point]), suspended([point.process.pid]), suspended(
             point.helper_pids()
         ):
@@ -142,7 +144,8 @@ class Faults:
     # --- Random faults
 
     def draw(self, random):
-        """Returns a random fault. The choice depends only on the generator `random`, never on the state of the deployment."""
+        """Returns a random fault. The choice depends only on the generator `random`, never on the state of the
+        deployment."""
         deployment = self.deployment
         nodes = random.sample(deployment.nodes, 3)
         point = random.choice(deployment.points)
@@ -169,7 +172,8 @@ class Faults:
         return random.choices(faults, weights)[0]
 
     def inject_randomly(self, random, seconds):
-        """Injects one fault after another. Pauses and durations add up to about `seconds`, so the sequence does not depend on the machine's speed."""
+        """Injects one fault after another. Pauses and durations add up to about `seconds`, so the sequence does not
+        depend on the machine's speed."""
         while (pause_s := random.uniform(0, PAUSE_MAX_S)) < seconds:
             duration_s = random.choice(DURATIONS_S)
             time.sleep(pause_s)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The chaos campaign: rounds of random faults under a random workload, each followed by recovery and a check of the history. See README.md."""
+"""The chaos campaign: rounds of random faults under a random workload, each followed by recovery and a check of the
+history. See README.md."""
 
 import argparse
 import os
@@ -16,7 +17,9 @@ DEFAULT_SECONDS = 60
 STORM_S = 20  # The number of seconds in each round during which faults are injected.
 FAULTS_AT_ONCE = 4
 VISITORS_PER_POINT = 2
-EXTRA_ROUNDS_MAX = 8  # The maximum number of additional rounds, with one fault at a time, that a slow machine gets to reach the required coverage.
+# The maximum number of additional rounds, with one fault at a time, that a slow machine gets to reach the required
+# coverage.
+EXTRA_ROUNDS_MAX = 8
 
 
 def parse_options():
@@ -40,7 +43,8 @@ def parse_options():
 
 
 def play_round(run, seed, faults_at_once):
-    """Runs one round. Each thread has its own random generator, so thread scheduling does not change the random choices."""
+    """Runs one round. Each thread has its own random generator, so thread scheduling does not change the random
+    choices."""
 
     def visit_repeatedly(generator, point):
         while run.is_storm:
@@ -98,7 +102,8 @@ def main(options):
         print(f"FAILED at {violation.time:.3f} s: {violation}")
     if violations:
         print(
-            f"The seed was {options.seed}. To repeat the run: {sandbox.command('--seed', options.seed, '--seconds', options.seconds)}"
+            f"The seed was {options.seed}. To repeat the run: "
+            f"{sandbox.command('--seed', options.seed, '--seconds', options.seconds)}"
         )
     return 1 if violations else 0
 

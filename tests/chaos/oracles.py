@@ -1,4 +1,5 @@
-"""Checks of the properties that a chaos run must satisfy. A failed check records a violation and returns without raising an exception."""
+"""Checks of the properties that a chaos run must satisfy. A failed check records a violation and returns without
+raising an exception."""
 
 import collections
 import dataclasses
@@ -25,9 +26,8 @@ class Oracles:
     def __init__(self, timeline):
         self.timeline = timeline
         self.violations = []
-        self.counts = (
-            collections.Counter()
-        )  # Counts each kind of situation that the run has exercised, for the coverage check.
+        # Counts each kind of situation that the run has exercised, for the coverage check.
+        self.counts = collections.Counter()
         self.counts_lock = threading.Lock()
         self.exposures = {}  # Maps the ID of each exposure to its record in the EXPOSURE_OPENED event.
 
@@ -52,12 +52,14 @@ class Oracles:
     def check_deadline(self, access):
         """Checks G3: an access attempt that begins after the grant's deadline is refused."""
         time.sleep(max(0, access.expired_by - self.timeline.now()))
-        # PostgreSQL admits a provisioned user without a check, until the role is removed. `wait_closed` covers that removal.
+        # PostgreSQL admits a provisioned user without a check, until the role is removed. `wait_closed` covers that
+        # removal.
         if access.point.kind != "provisioner" and access.attempt():
             self.report(DEADLINE, f"a session of {access} was admitted after its deadline")
 
     def wait_closed(self, access):
-        """Recovery: once a grant is over and the faults have been repaired, its sessions are closed and no new one is admitted."""
+        """Recovery: once a grant is over and the faults have been repaired, its sessions are closed and no new one is
+        admitted."""
         eventually(
             f"the access of {access} is terminated", lambda: not access.is_open() and not access.attempt(), pause_s=0.1
         )
@@ -69,7 +71,8 @@ class Oracles:
             self.report(CRASH, f"{member} exited {member.process.returncode} without being stopped")
 
     def check_exit(self, member, signal_number, code):
-        """A signal can arrive before its handler is installed, and a point that cannot clean up exits with an error. Any other signal is a crash."""
+        """A signal can arrive before its handler is installed, and a point that cannot clean up exits with an error.
+        Any other signal is a crash."""
         if code < 0 and code != -signal_number:
             self.report(CRASH, f"{member} exited {code} after {signal_number.name}")
 
@@ -81,7 +84,8 @@ class Oracles:
             self.report(WATCH, f"the watch delivered {what} with revision {revision} instead of {expected_revision}")
 
     def check_watched_events(self, watched, events):
-        """G7: the watch delivered the events that the audit log contains. Removes the compared events from `watched`."""
+        """G7: the watch delivered the events that the audit log contains. Removes the compared events from
+        `watched`."""
         for event in events:
             logged = (event["type"], event.get("grant", {}).get("id", ""))
             if delivered := watched.pop(int(event["revision"]), None):
@@ -102,8 +106,8 @@ class Oracles:
                 self.report(DURABILITY, f"the acknowledged write {write} is not in the audit log")
 
     def check_precision(self, commands, events):
-        """Checks that an exposure explains each unsuccessful command. Each of those exposures must name access that the command covers, or be
-        widened (cover a whole scope instead of listed grants)."""
+        """Checks that an exposure explains each unsuccessful command. Each of those exposures must name access that the
+        command covers, or be widened (cover a whole scope instead of listed grants)."""
         self.exposures.update(
             (event["exposure"]["id"], event["exposure"]) for event in events if event["type"] == "EVENT_EXPOSURE_OPENED"
         )
@@ -135,7 +139,8 @@ class Oracles:
             )
 
     def check_audit(self, accesses, events):
-        """The start and the end of each session are in the audit log, unless the process that admitted the session is gone."""
+        """The start and the end of each session are in the audit log, unless the process that admitted the session is
+        gone."""
         self.counts["sessions of surviving points"] += sum(map(must_be_audited, accesses))
         for access, missing in find_audit_gaps(accesses, events):
             self.report(AUDIT, f"the audit log lacks the {missing} of a session of {access}")
@@ -153,8 +158,8 @@ class Oracles:
 
 
 def names_covered_access(exposure, command):
-    """Returns whether the exposure names access that the command covers. An absent enforcement point may have admitted any grant in its scope, but
-    a session can exist only if the user tried to connect."""
+    """Returns whether the exposure names access that the command covers. An absent enforcement point may have admitted
+    any grant in its scope, but a session can exist only if the user tried to connect."""
     session = exposure.get("session", {})
     grants = {grant["grant_id"] for grant in exposure.get("grants", [])}
     for access in command.accesses:
@@ -172,7 +177,8 @@ def must_be_audited(access):
 
 
 def find_audit_gaps(accesses, events):
-    """Returns (access, "start" or "end") for each access whose session has no start record or no end record in the audit log."""
+    """Returns (access, "start" or "end") for each access whose session has no start record or no end record in the
+    audit log."""
     session_ids = collections.defaultdict(set)
     for event in events:
         if "session" in event:
@@ -183,7 +189,8 @@ def find_audit_gaps(accesses, events):
             session_ids["EVENT_SESSION_STARTED", access.grant],
             session_ids["EVENT_SESSION_ENDED", access.grant],
         )
-        # If the enforcement point was restarted between attempts, its earlier process may have started a session without reporting the end.
+        # If the enforcement point was restarted between attempts, its earlier process may have started a session
+        # without reporting the end.
         has_ended = started <= ended if access.first_process is access.admitted_by else started & ended
         if not started or not has_ended:
             gaps.append((access, "end" if started else "start"))

@@ -45,7 +45,8 @@ class Run:
     # --- Threads
 
     def spawn(self, function, *args):
-        """Starts a thread. An exception in it means that the system did not recover, because every fault is repaired and every wait has a timeout."""
+        """Starts a thread. An exception in it means that the system did not recover, because every fault is repaired
+        and every wait has a timeout."""
 
         def guarded():
             try:
@@ -81,7 +82,8 @@ class Run:
     # --- The end of a round
 
     def conclude_round(self):
-        """Checks recovery and the history, after all faults have been repaired and all simulated users have finished."""
+        """Checks recovery and the history, after all faults have been repaired and all simulated users have
+        finished."""
         with self.timeline.span("observed", "recovery"):
             self.join([self.spawn(self.wait_recovered, point) for point in self.deployment.points])
             self.join([self.spawn(self.wait_resolved)])
@@ -149,9 +151,8 @@ class Run:
         )
 
     def check_history(self):
-        self.wait_audited(
-            self.accesses
-        )  # If an enforcement point retries a termination, the audit record may arrive after the session has closed.
+        # If an enforcement point retries a termination, the audit record may arrive after the session has closed.
+        self.wait_audited(self.accesses)
         statuses = eventually("all nodes reach the same revision", self.read_statuses)
         revision = statuses[0].revision
         eventually(f"the watch reaches revision {revision}", lambda: self.watcher.revision >= revision)
@@ -168,7 +169,8 @@ class Run:
         self.audited_revision = int(events[-1]["revision"])
 
     def record_exposures(self, events):
-        """Adds the exposures to the timeline and to the counts. An overloaded machine can cause an exposure without any injected fault."""
+        """Adds the exposures to the timeline and to the counts. An overloaded machine can cause an exposure without any
+        injected fault."""
         for event in events:
             if exposure := event.get("exposure"):
                 what = f"{exposure['kind']} {exposure.get('resolution', 'opened')}"

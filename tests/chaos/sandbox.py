@@ -1,4 +1,5 @@
-"""Runs a chaos test in its own namespaces, so that the kernel cleans up after it. Import this module first: it makes the harness importable.
+"""Runs a chaos test in its own namespaces, so that the kernel cleans up after it. Import this module first: it makes
+the harness importable.
 
     test program (outside)  waits, and removes the empty mount point
       sh (process 1)        reaps orphans; when it exits, the kernel kills every process in the PID namespace
@@ -20,7 +21,9 @@ sys.path += [
 ]
 
 import network  # noqa: E402
-import peers  # noqa: E402, F401  (The import installs the MCP server from npm, which is impossible in the private network.)
+
+# The import installs the MCP server from npm, which is impossible in the private network.
+import peers
 from harness import BUILD  # noqa: E402
 
 UNSHARE = ["setpriv", "--pdeathsig=KILL", "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child"]

@@ -40,7 +40,8 @@ class Planted(unittest.TestCase):
         run.oracles.violations.clear()
 
     def plant(self, attempt):
-        """Repeats `attempt` until there is a violation. On an overloaded machine a lease can expire, which closes the planted session."""
+        """Repeats `attempt` until there is a violation. On an overloaded machine a lease can expire, which closes the
+        planted session."""
 
         def attempt_once():
             attempt()

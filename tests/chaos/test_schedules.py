@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Fixed schedules of faults that the random campaign (main.py) produces only rarely. Each one runs with the campaign's faults and oracles, and
-must cause no violation."""
+"""Fixed schedules of faults that the random campaign (main.py) produces only rarely. Each one runs with the campaign's
+faults and oracles, and must cause no violation."""
 
 import sys
 
@@ -51,7 +51,8 @@ def revoke_after_lease_expired(run, visit):
 
 
 def change_scope_with_open_session(run, visit):
-    """A provisioner that restarts with another scope does not resolve the exposure for the roles that its previous process assigned."""
+    """A provisioner that restarts with another scope does not resolve the exposure for the roles that its previous
+    process assigned."""
     provisioner = run.deployment.provisioner
     access = visit.connect(visit.grant(provisioner))
     settled = provisioner.program.log().count("left by earlier processes")

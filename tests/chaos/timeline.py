@@ -13,7 +13,8 @@ class Entry:
     members: tuple  # The nodes and enforcement points that the entry concerns.
     detail: str
     start: float  # The start time in seconds, as returned by Timeline.now.
-    end: float  # The end time. It equals `start` for an instantaneous entry, and is infinite while the entry is in progress.
+    # The end time. It equals `start` for an instantaneous entry, and is infinite while the entry is in progress.
+    end: float
 
     def __str__(self):
         until = "" if self.end == self.start else "..." if self.end == math.inf else f"-{self.end:.3f}"

@@ -16,9 +16,8 @@ class Watcher:
         self.cluster, self.oracles = cluster, oracles
         self.epoch = self.revision = 0  # The cursor: every event up to this revision has been received.
         self.is_resyncing = False
-        self.events = (
-            {}
-        )  # Maps a revision to (event type, grant ID). An entry is removed once it has been compared with the audit log.
+        # Maps a revision to (event type, grant ID). An entry is removed once it has been compared with the audit log.
+        self.events = {}
 
     def run(self):
         for node in itertools.cycle(self.cluster.nodes):

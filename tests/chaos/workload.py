@@ -1,8 +1,8 @@
-"""Simulates users who obtain access, use it and lose it. One such sequence is called a visit. Every visit has a new user, so it is always known
-exactly which sessions a command covers.
+"""Simulates users who obtain access, use it and lose it. One such sequence is called a visit. Every visit has a new
+user, so it is always known exactly which sessions a command covers.
 
-grant -> connect (or stay idle) -> command or expiry -> after a failure, a second command -> revoke the rest -> wait until closed
-"""
+grant -> connect (or stay idle) -> command or expiry -> after a failure, a second command -> revoke the rest -> wait
+until closed """
 
 import dataclasses
 import itertools
@@ -69,7 +69,8 @@ class Visit:
             entry.detail += f": {access.grant}"
             self.run.acknowledged += [("EVENT_REQUESTED", access.grant), ("EVENT_APPROVED", access.grant)]
             if seconds < LONG_GRANT_S:
-                # The approval sets the deadline, so the time at which the approval returned gives an upper bound for the expiry.
+                # The approval sets the deadline, so the time at which the approval returned gives an upper bound for
+                # the expiry.
                 access.expired_by = self.timeline.now() + seconds * (1 + CLOCK_DRIFT)
             if access.needs_token:
                 # A short grant may already have expired, in which case no token is issued.
@@ -145,7 +146,8 @@ class Visit:
         self.oracles.check_deadline(access)
 
     def finish(self):
-        """Revokes the remaining grants, waits until the resources confirm that access is over, and removes what the visit has created."""
+        """Revokes the remaining grants, waits until the resources confirm that access is over, and removes what the
+        visit has created."""
         for access in self.accesses:
             if not access.is_revoked and not access.expired_by:
                 self.revoke(access)
@@ -158,14 +160,14 @@ class Visit:
 
 
 def visit_randomly(run, random, first_point):
-    """Simulates one user with a grant at `first_point`, and sometimes with a second grant at another enforcement point."""
+    """Simulates one user with a grant at `first_point`, and sometimes with a second grant at another enforcement
+    point."""
     visit = Visit(run)
     other_points = [point for point in run.deployment.points if point is not first_point]
     points = [first_point] + random.sample(other_points, random.choice([0, 0, 0, 1]))
     ending = random.choice(["revoke", "revoke", "revoke", "bulk revoke", "lock", "offboard", "expiry"])
-    is_idle = (
-        random.random() < 0.2
-    )  # A user who never connects tests that commands do not fail because of unrelated exposures.
+    # A user who never connects tests that commands do not fail because of unrelated exposures.
+    is_idle = random.random() < 0.2
     hold_s = random.uniform(0, 3)
     second_commands = random.choice([[visit.lock], [visit.offboard], [visit.lock, visit.offboard]])
     if ending == "offboard":  # An offboarded user cannot be locked.

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Runs the commands of docs/getting-started/containers.md for the images, Compose and the quickstart. Start it with tests/containers/run.sh."""
+"""Runs the commands of docs/getting-started/containers.md for the images, Compose and the quickstart. Start it with
+tests/containers/run.sh."""
 
 import json
 import os
@@ -38,7 +39,8 @@ def documented(text):
 
 
 def on_host(commands, **options):
-    """Runs commands in the root of the repository, with the page's function `compose`, and returns both of their output streams."""
+    """Runs commands in the root of the repository, with the page's function `compose`, and returns both of their output
+    streams."""
     done = run("bash", "-euc", f"{documented('compose()').splitlines()[0]}\n{commands}", cwd=ROOT, **options)
     return done.stdout + done.stderr
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Runs the image `lapse` with the sidecar commands of docs/getting-started/containers.md, against a real cluster, PostgreSQL and nginx.
+"""Runs the image `lapse` with the sidecar commands of docs/getting-started/containers.md, against a real cluster,
+PostgreSQL and nginx.
 
 tests/containers/run.sh builds the image and runs this test."""
 
@@ -99,7 +100,8 @@ class Sidecars(unittest.TestCase):
         server.dir.chmod(0o755)
         server.sql("CREATE DATABASE orders")
         server.sql(
-            "CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend TO lapse_proxy"
+            "CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; "
+            "GRANT pg_signal_backend TO lapse_proxy"
         )
         port = free_ports(1)[0]
         changes = {
@@ -194,7 +196,8 @@ class Sidecars(unittest.TestCase):
                 eventually("dev1 is admitted", lambda: fetch(port, "/reports/q1", user("dev1"))[0] == 200)
                 with socket.create_connection(("127.0.0.1", port), timeout=WAIT_TIMEOUT_S) as held:
                     held.sendall(
-                        f"GET /reports/q1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: {user('dev1')['Authorization']}\r\n\r\n".encode()
+                        "GET /reports/q1 HTTP/1.1\r\nHost: localhost\r\n"
+                        f"Authorization: {user('dev1')['Authorization']}\r\n\r\n".encode()
                     )
                     self.assertIn(b" 200 ", held.recv(4096))
                     self.cluster.lapse(

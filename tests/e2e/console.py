@@ -1,4 +1,5 @@
-"""Runs `lapse console` as a user of a cluster, and acts as its browser: logs in with the link, sends calls and reads events."""
+"""Runs `lapse console` as a user of a cluster, and acts as its browser: logs in with the link, sends calls and reads
+events."""
 
 import json
 import re
@@ -88,7 +89,8 @@ class Console:
         return self
 
     def info(self):
-        """Returns the user's details once the cluster has supplied them. Retries, because the console's own timeout can expire on a busy machine."""
+        """Returns the user's details once the cluster has supplied them. Retries, because the console's own timeout can
+        expire on a busy machine."""
         return eventually(
             "the cluster answers", lambda: "time_ms" in (reported := self.ask("/console/info").json) and reported
         )

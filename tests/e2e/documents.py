@@ -1,4 +1,5 @@
-"""Extracts code blocks and commands from Markdown documents and manual pages, so that tests run the documented examples."""
+"""Extracts code blocks and commands from Markdown documents and manual pages, so that tests run the documented
+examples."""
 
 import re
 import shlex

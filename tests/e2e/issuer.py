@@ -5,8 +5,8 @@
         issuer.person = "dev1"         # the user at the browser; `authorize` logs this user in without a prompt
         issuer.url, issuer.client_id   # for the cluster's issuer document
 
-Users receive authorization codes, refresh tokens and device codes. `job_token` issues the token of a pipeline or a service account. The
-attributes under "Faults" simulate failures of a provider."""
+Users receive authorization codes, refresh tokens and device codes. `job_token` issues the token of a pipeline or a
+service account. The attributes under "Faults" simulate failures of a provider."""
 
 import base64
 import contextlib
@@ -38,7 +38,8 @@ class Issuer:
         # Faults
         self.silent = False  # Accepts connections, but never responds.
         self.slow_s = 0
-        self.token_barrier = None  # A threading.Barrier. The token endpoint responds only when enough requests are waiting to release the barrier.
+        # A threading.Barrier. The token endpoint responds only when enough requests are waiting to release the barrier.
+        self.token_barrier = None
         self.huge = False  # Responds to every request with 10 MB.
         self.status = None  # Responds to every request with this status, without processing it.
         self.foreign_keys = False  # Signs with an unpublished key.

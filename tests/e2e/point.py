@@ -1,10 +1,13 @@
-"""An enforcement point in Python, for tests. It registers through Enforcement.Subscribe, sends pings and acknowledges revisions.
+"""An enforcement point in Python, for tests. It registers through Enforcement.Subscribe, sends pings and acknowledges
+revisions.
 
-A test can make it misbehave in each of these steps. It makes no access decisions; those are tested with liblapse's guard. Its default lease
-outlasts the pauses of a busy machine, so a test that waits for the lease to expire must request a shorter one.
+A test can make it misbehave in each of these steps. It makes no access decisions; those are tested with liblapse's
+guard. Its default lease outlasts the pauses of a busy machine, so a test that waits for the lease to expire must
+request a shorter one.
 
-It reports exposures as docs/design/exposures.md requires. `fail` adds a session to its set of unverified sessions, and `terminate` removes it.
-A point with `locations` completes each scan at once and finds nothing, unless `scans` is false."""
+It reports exposures as docs/design/exposures.md requires. `fail` adds a session to its set of unverified sessions, and
+`terminate` removes it. A point with `locations` completes each scan at once and finds nothing, unless `scans` is
+false."""
 
 import queue
 import threading
@@ -14,7 +17,8 @@ import uuid
 from harness import eventually, grpc, messages
 
 PING_S = 0.2
-EVERY_LEVEL = 1000  # This point claims to support every feature level, which is safe because it reads only the fields that it needs.
+# This point claims to support every feature level, which is safe because it reads only the fields that it needs.
+EVERY_LEVEL = 1000
 REPORT_ID = "exposure report"
 
 TERMINATION = {
@@ -42,7 +46,8 @@ class Point:
         max_work_ms=0,
         scans=True,
     ):
-        """`locations` names the places, such as database servers, that the point scans for sessions. Each applies to the whole scope."""
+        """`locations` names the places, such as database servers, that the point scans for sessions. Each applies to
+        the whole scope."""
         self.cluster, self.name, self.scope, self.user, self.lease_ms = cluster, name, list(scope), user, lease_ms
         self.ends, self.grace_ms, self.address = ends, grace_ms, address
         self.locations, self.process, self.max_work_ms, self.scans = list(locations), process, max_work_ms, scans
@@ -141,7 +146,8 @@ class Point:
             self.send_exposures()
 
     def is_reported(self):
-        """Returns True if the cluster has committed the current set of unverified sessions, and no other report is due."""
+        """Returns True if the cluster has committed the current set of unverified sessions, and no other report is
+        due."""
         with self.lock:
             return self.committed.version == self.version and self.in_flight is None and not self.wants_report
 
@@ -164,8 +170,8 @@ class Point:
             self.send(exposures=self.in_flight)
 
     def acknowledge(self):
-        """Confirms a revision as enforced only if the cluster has committed the current set of unverified sessions (rule E2 of
-        docs/design/exposures.md)."""
+        """Confirms a revision as enforced only if the cluster has committed the current set of unverified sessions
+        (rule E2 of docs/design/exposures.md)."""
         with self.lock:
             if self.acknowledges and self.seen > 0:
                 self.settled = self.seen if self.enforces else self.settled

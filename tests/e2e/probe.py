@@ -1,7 +1,9 @@
-"""Runs tests/e2e/guard_probe.c, an enforcement point that checks access continuously with liblapse's guard and records the results.
+"""Runs tests/e2e/guard_probe.c, an enforcement point that checks access continuously with liblapse's guard and records
+the results.
 
-A Probe is a process that can be paused, killed and restarted, like a node. It records what it permitted, and when, in a memory-mapped file that
-outlives the process. All times are time.monotonic_ns(), which is the probe's CLOCK_MONOTONIC."""
+A Probe is a process that can be paused, killed and restarted, like a node. It records what it permitted, and when, in a
+memory-mapped file that outlives the process. All times are time.monotonic_ns(), which is the probe's
+CLOCK_MONOTONIC."""
 
 import json
 import mmap
@@ -32,7 +34,8 @@ def figures(what, times_ns):
     ordered = sorted(times_ns)
     p99 = ordered[min(len(ordered) - 1, len(ordered) * 99 // 100)]
     print(
-        f"{what}: {len(ordered)} times, p50 {ms(statistics.median(ordered)):.2f} ms, p99 {ms(p99):.2f} ms, max {ms(ordered[-1]):.2f} ms",
+        f"{what}: {len(ordered)} times, p50 {ms(statistics.median(ordered)):.2f} ms, p99 {ms(p99):.2f} ms, "
+        f"max {ms(ordered[-1]):.2f} ms",
         flush=True,
     )
 
@@ -52,7 +55,8 @@ class Slot:
 
 
 class Probe:
-    """One guard-probe process. It may connect to `nodes`. `place` is a command prefix that runs it in a network namespace."""
+    """One guard-probe process. It may connect to `nodes`. `place` is a command prefix that runs it in a network
+    namespace."""
 
     def __init__(self, cluster, name, nodes=None, scope=("db/*",), user="proxy1", place=(), **flags):
         self.cluster, self.name, self.user, self.place = cluster, name, user, list(place)
@@ -165,8 +169,8 @@ class Probe:
             return self._next(lambda said: said["kind"] == kind, n)
 
     def _next(self, wanted, n):
-        """Waits for the first output message from index `n` on that satisfies `wanted`. The caller must hold the lock of the condition variable
-        `news`."""
+        """Waits for the first output message from index `n` on that satisfies `wanted`. The caller must hold the lock
+        of the condition variable `news`."""
         until = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             for said in self.said[n:]:
@@ -175,7 +179,8 @@ class Probe:
             n = len(self.said)
             if time.monotonic() > until or self.process.poll() is not None:
                 raise AssertionError(
-                    f"{self.name} never printed the expected message; its last messages: {self.said[-5:]}\n{self.log_path.read_text()}"
+                    f"{self.name} never printed the expected message; its last messages: {self.said[-5:]}\n"
+                    f"{self.log_path.read_text()}"
                 )
             self.news.wait(1)
 
@@ -280,7 +285,8 @@ class Verdicts:
             self.test.assertLessEqual(
                 late_ns,
                 0,
-                f"G5 broken: {probe.name} permitted {grant.id} {ms(late_ns):.3f} ms after its revocation had returned ({path})",
+                f"G5 broken: {probe.name} permitted {grant.id} {ms(late_ns):.3f} ms after its revocation had "
+                f"returned ({path})",
             )
 
     def judge_all(self):
@@ -388,7 +394,8 @@ class WithProbes(unittest.TestCase):
         return eventually("the revocation is enforced", attempt)
 
     def denial(self, probe, grant):
-        """Waits for the probe's first denial after its last permit of the grant, and returns the record of that denial."""
+        """Waits for the probe's first denial after its last permit of the grant, and returns the record of that
+        denial."""
 
         def attempt():
             changes = probe.changes(grant)

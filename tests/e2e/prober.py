@@ -28,7 +28,8 @@ rules:
 
 
 class Prober(Process):
-    """`targets` maps each target's name to its settings, with the keys of the configuration file. `identity` is the user in its certificate."""
+    """`targets` maps each target's name to its settings, with the keys of the configuration file. `identity` is the
+    user in its certificate."""
 
     def __init__(self, cluster, targets, name="probe", identity="probe", interval_s=0):
         self.cluster, self.metrics_port = cluster, free_ports(1)[0]
@@ -88,7 +89,8 @@ interval-s = {interval_s}
         return total("lapse_probe_rounds_total") - total("lapse_probe_inconclusive_total")
 
     def raises_no_alarm(self, test, n):
-        """Asserts that no error is logged in `n` conclusive rounds, while random nodes are killed or paused one at a time."""
+        """Asserts that no error is logged in `n` conclusive rounds, while random nodes are killed or paused one at a
+        time."""
         for begin, end in itertools.cycle(((Node.kill, Node.start), (Node.pause, Node.resume))):
             if self.complete() >= n:
                 break
@@ -108,7 +110,8 @@ interval-s = {interval_s}
 
 
 class Web:
-    """An application protected by nginx and the agent, with the shipped configuration. `clean_up` is a test's addCleanup or addClassCleanup.
+    """An application protected by nginx and the agent, with the shipped configuration. `clean_up` is a test's
+    addCleanup or addClassCleanup.
 
     `cache_port` is the port of a deliberately faulty setup: a second server in front of nginx that caches the pages."""
 

@@ -28,14 +28,16 @@ lease-ms = {lease_ms}
         super().__init__(name, cluster.dir, harness.LAPSE, "provisioner", "--config", self.path)
 
     def wait_settled(self, times=1):
-        """Waits until the provisioner has reconciled the servers with the cluster `times` times. It does so once per start."""
+        """Waits until the provisioner has reconciled the servers with the cluster `times` times. It does so once per
+        start."""
         eventually(
             "the provisioner has scanned the servers", lambda: self.log().count("left by earlier processes") >= times
         )
         return self
 
     def check(self, standing=False):
-        """Returns the output and the exit code of `--check`. The lines about standing access are included only if `standing` is true."""
+        """Returns the output and the exit code of `--check`. The lines about standing access are included only if
+        `standing` is true."""
         done = harness.run(harness.LAPSE, "provisioner", "--check", "--config", self.path, check=False)
         return (
             "".join(line for line in done.stdout.splitlines(True) if standing or ": standing access: " not in line)

@@ -114,6 +114,7 @@ def write_nginx(directory, site, name="nginx"):
     path = directory / f"{name}.conf"
     root = "user root;\n" if os.geteuid() == 0 else ""
     path.write_text(
-        f"{root}daemon off;\nworker_processes 2;\npid {directory}/{name}.pid;\nevents {{}}\nhttp {{\naccess_log off;\n{temporary}{site}}}\n"
+        f"{root}daemon off;\nworker_processes 2;\npid {directory}/{name}.pid;\nevents {{}}\nhttp {{\naccess_log off;\n"
+        f"{temporary}{site}}}\n"
     )
     return path

@@ -33,7 +33,8 @@ class Point:
         pki, self.config = reader.dir / "cluster" / "pki", reader.dir / f"agent-{point_id}.conf"
         self.config.write_text(
             f"[cluster]\nendpoints = {reader.endpoints}\ncertificate = {pki}/{user}.pem\nkey = {pki}/{user}.key\n"
-            f"ca-file = {pki}/ca.pem\n[point]\nid = {point_id}\nscope = {scope}\n[http]\nlisten = 127.0.0.1:{self.port}\n"
+            f"ca-file = {pki}/ca.pem\n[point]\nid = {point_id}\nscope = {scope}\n[http]\n"
+            f"listen = 127.0.0.1:{self.port}\n"
         )
 
     def begin(self):
@@ -122,8 +123,8 @@ class Reader:
     def shell(self, user, command, code=0):
         """Runs a command and returns its output.
 
-        Exit code 7 is accepted if the output names the test's enforcement point, because that point only checks access and cannot terminate
-        sessions."""
+        Exit code 7 is accepted if the output names the test's enforcement point, because that point only checks access
+        and cannot terminate sessions."""
         how = self.arguments(user, command)
         done = harness.run(*how.pop("args"), check=False, **how)
         output = done.stdout + done.stderr
@@ -165,7 +166,8 @@ class Reader:
         """Returns the ID of a new active grant for `user`."""
         grant = self.shell(
             user,
-            f"lapse request --resource {resource} --action {action} --duration 15m --reason 'order 4711 hangs' --output id {more}",
+            f"lapse request --resource {resource} --action {action} --duration 15m --reason 'order 4711 hangs' "
+            f"--output id {more}",
         ).strip()
         if self.state(grant) == "PENDING":
             self.shell("oncall", f"lapse approve {grant}")

@@ -1,4 +1,5 @@
-"""A generic gRPC client that has none of Lapse's .proto files. It uses only grpc.reflection.v1, whose few fields are encoded by hand.
+"""A generic gRPC client that has none of Lapse's .proto files. It uses only grpc.reflection.v1, whose few fields are
+encoded by hand.
 
 Field numbers: https://github.com/grpc/grpc-proto/blob/master/grpc/reflection/v1/reflection.proto"""
 

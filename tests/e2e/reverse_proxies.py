@@ -1,4 +1,5 @@
-"""Runs each supported reverse proxy and its agent with the configuration in dist/. Only addresses and file names are changed."""
+"""Runs each supported reverse proxy and its agent with the configuration in dist/. Only addresses and file names are
+changed."""
 
 import base64
 import hashlib
@@ -13,7 +14,8 @@ BCRYPT_OF_PW = "$2b$04$FO.ltAQRw5xzFCBCrjrdLuZvi2rJa7eRuDxIqqMnHbsvi7dDWLUcy"
 
 
 class ReverseProxy:
-    """A proxy in front of `application_port`. The user dev1 has the password "pw", and requests map to the resource NAME/HOST/PATH.
+    """A proxy in front of `application_port`. The user dev1 has the password "pw", and requests map to the resource
+    NAME/HOST/PATH.
 
     With `checked=False`, the configuration lacks the access check and no agent runs. Use it as a context manager."""
 
@@ -97,8 +99,8 @@ class ReverseProxy:
         return self.dir / name
 
     def edit(self, changes, check):
-        """Returns the shipped configuration with `changes` applied. The regular expression `check` matches the part that calls the agent, which is
-        removed if `checked` is false."""
+        """Returns the shipped configuration with `changes` applied. The regular expression `check` matches the part
+        that calls the agent, which is removed if `checked` is false."""
         text = shipped(self.file, changes)
         assert re.search(check, text), check
         return text if self.checked else re.sub(check, "", text)

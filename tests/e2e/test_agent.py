@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse agent` with real proxies: Debian's nginx and HAProxy with the shipped configurations, and a third-party client of Envoy's protocol.
+"""Tests `lapse agent` with real proxies: Debian's nginx and HAProxy with the shipped configurations, and a third-party
+client of Envoy's protocol.
 
 After a revocation has waited for the agent, the tests assert that the very next request is denied."""
 
@@ -249,7 +250,8 @@ action.* = write
         self.assertEqual(status, 403, "there is no grant yet")
         self.assertEqual(
             body,
-            f"there is no active grant for it (NO_GRANT). Request one: lapse request --resource web/{resource} --action read "
+            f"there is no active grant for it (NO_GRANT). Request one: lapse request --resource web/{resource} "
+            "--action read "
             "--duration 15m --reason WHY\n",
         )
         grant = self.grant(f"web/{resource}")
@@ -264,7 +266,8 @@ action.* = write
         self.assertEqual(status, 403, "G5: a request after an enforced revocation passed")
         self.assertNotEqual(headers.get("X-Lapse-Reason", "ALLOWS"), "ALLOWS")
         print(
-            f"revoked and enforced in {(enforced - began) * 1000:.1f} ms; refused {(refused - began) * 1000:.1f} ms after the call began",
+            f"revoked and enforced in {(enforced - began) * 1000:.1f} ms; refused {(refused - began) * 1000:.1f} ms "
+            "after the call began",
             flush=True,
         )
 
@@ -279,7 +282,8 @@ action.* = write
     # --- Request IDs
 
     def logged(self, request_id, code):
-        """Waits for the log entry of this call with this status. On a busy machine, another node may have rejected an earlier attempt."""
+        """Waits for the log entry of this call with this status. On a busy machine, another node may have rejected an
+        earlier attempt."""
 
         def attempt():
             lines = (json.loads(line) for node in self.cluster.nodes for line in node.log().splitlines())
@@ -316,9 +320,8 @@ action.* = write
         self.assertIn(refused["error"], output)
 
     def test_another_programs_trace_id_becomes_the_request_id_and_denials_are_logged_at_a_limited_rate(self):
-        cluster = self.enterContext(
-            Cluster(nodes=1)
-        )  # Denials in other tests would consume part of the per-minute log limit.
+        # Denials in other tests would consume part of the per-minute log limit.
+        cluster = self.enterContext(Cluster(nodes=1))
         stub = cluster.stub("outsider", "Cluster")
         traces = [f"{i:032x}" for i in range(1, 201)]
         for trace in traces:
@@ -617,7 +620,8 @@ action.* = write
         self.assertEqual(self.through(self.nginx_port, "/killed")[0], 403)
 
     def test_a_revocation_waits_for_an_agent_that_was_killed(self):
-        """The cluster cannot know that the agent is dead, so the revocation returns OK only when the agent's lease has certainly expired."""
+        """The cluster cannot know that the agent is dead, so the revocation returns OK only when the agent's lease has
+        certainly expired."""
         grant = self.grant("web/lapsed")
         self.agent.stop(signal.SIGKILL)
         began = time.monotonic()
@@ -669,9 +673,8 @@ action.* = write
         self.assertFalse(self.check("web/counted-by-grant")["permit"])
 
     def test_a_web_page_in_a_local_browser_cannot_consume_uses(self):
-        grant = self.grant(
-            "web/counted-page", max_uses=3
-        )  # self.grant() consumes one use while it waits for the agent.
+        # self.grant() consumes one use while it waits for the agent.
+        grant = self.grant("web/counted-page", max_uses=3)
         check_request = json.dumps({"subject": principal("dev1"), "resource": "web/counted-page", "action": "read"})
         for headers in (
             {
@@ -722,9 +725,13 @@ action.* = write
         assert_conventional(self, fetch(self.metrics_port, "/metrics")[2])
 
     def test_metrics_are_served_only_to_allowed_addresses(self):
-        """Runs in a private network namespace with three addresses: the enforcement point, Prometheus and another host."""
+        """Runs in a private network namespace with three addresses: the enforcement point, Prometheus and another
+        host."""
         point, prometheus, other = "192.0.2.1", "192.0.2.10", "192.0.2.11"
-        begin = f'ip link set lo up && for a in {point} {prometheus} {other}; do ip addr add $a/32 dev lo; done && exec "$@"'
+        begin = (
+            f"ip link set lo up && for a in {point} {prometheus} {other}; do ip addr add $a/32 dev lo; "
+            'done && exec "$@"'
+        )
         inside = ["unshare", "--net", "sh", "-c", begin, "sh"]
         if subprocess.run([*inside, "true"], capture_output=True).returncode != 0:
             self.skipTest("networks can't be made here: run as root")

@@ -91,9 +91,8 @@ class Backup(unittest.TestCase):
         missing = [grant for grant in self.before if id_bytes(grant) not in content]
         self.assertEqual(missing, [])
         output = inspect(self.loaded)
-        self.assertGreaterEqual(
-            int(output["grants"].split()[3]), len(self.before)
-        )  # The line reads "0 in force, N pending, ...".
+        # The line reads "0 in force, N pending, ...".
+        self.assertGreaterEqual(int(output["grants"].split()[3]), len(self.before))
         self.assertEqual(stat.S_IMODE(self.loaded.stat().st_mode), 0o600)
 
     def test_its_content_matches_the_state_of_the_cluster(self):

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests G5 with real processes. A waiting revocation returns OK when every enforcement point in its scope denies access.
+"""Tests G5 with real processes. A waiting revocation returns OK when every enforcement point in its scope denies
+access.
 
 Otherwise, it names the points that have not confirmed."""
 
@@ -34,7 +35,8 @@ class Barrier(unittest.TestCase):
         return list(self.cluster.call("operator", "Enforcement", "ListExposures").exposures)
 
     def expire_lease(self, point):
-        """Revokes a grant in the scope of a disconnected point, so that its lease expires. Returns whether the point was removed."""
+        """Revokes a grant in the scope of a disconnected point, so that its lease expires. Returns whether the point
+        was removed."""
         grant = self.cluster.request_active(resource=point.scope[0].replace("*", "x"))
         self.revoke(grant, timeout=30)
         return point.instance not in [p.instance for p in self.points("operator")]
@@ -198,7 +200,8 @@ class Barrier(unittest.TestCase):
         return done.returncode, done.stderr
 
     def test_G5_a_point_that_cannot_terminate_sessions_is_named_and_prevents_success(self):
-        """The test has its own scope, because a check-only point affects the grants in its scope for an hour after it has left."""
+        """The test has its own scope, because a check-only point affects the grants in its scope for an hour after it
+        has left."""
         with Point(self.cluster, "checks", ["checked/*"], ends="NOTHING") as checks, Point(
             self.cluster, "ends", ["checked/*"], ends="SESSIONS"
         ):

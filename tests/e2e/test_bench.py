@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests lapse-bench on real nodes: the brief form of every scenario, the reports, usage errors, node failures and interruptions.
+"""Tests lapse-bench on real nodes: the brief form of every scenario, the reports, usage errors, node failures and
+interruptions.
 
 The measured figures are not checked, because the machine may be busy."""
 
@@ -34,7 +35,7 @@ from harness import (
     messages,
     rounds,
     run,
-)  # noqa: E402, F401
+)
 
 BENCH = BUILD / "bench" / "lapse-bench"
 USAGE = 64
@@ -195,8 +196,8 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(report["values"]["permits_after_deadline"]["value"], 0)
         self.assertLessEqual(report["samples"]["last_permit"]["max"], 0)
         self.assertGreater(report["values"]["permit_checks"]["value"], 0)
-        # Cluster time counts whole milliseconds, and a new leader chooses the later time if it is uncertain (docs/design/time.md#leader-changes).
-        # Expiry can therefore be early, but never late.
+        # Cluster time counts whole milliseconds, and a new leader chooses the later time if it is uncertain
+        # (docs/design/time.md#leader-changes). Expiry can therefore be early, but never late.
         self.assertGreaterEqual(report["samples"]["outlived"]["min"], -1000, "a grant expired long before its deadline")
 
     def check_latency_breakdown(self, report):
@@ -209,7 +210,8 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(report["parts"]["point"]["n"], 3 * 21)
 
     def check_failover(self, report, fault):
-        """Asserts that every revocation of one round reached every stage, also at the clients of the node that stayed down."""
+        """Asserts that every revocation of one round reached every stage, also at the clients of the node that stayed
+        down."""
         samples, settings = report["samples"], report["settings"]
         values = {name: value["value"] for name, value in report["values"].items()}
         for stage in STAGES:
@@ -233,7 +235,8 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(set(report["series"]), {"committed", "subscriber"})
 
     def read_page(self, directory):
-        """Returns the JSON and the table rows of the page that `report` wrote, after checking that the page is self-contained."""
+        """Returns the JSON and the table rows of the page that `report` wrote, after checking that the page is
+        self-contained."""
         page = (directory / "lapse-bench-report.html").read_text()
         self.assertNotRegex(page, r"<script|<link|src=|href=|url\(|\b(nan|inf)\b")
         for plot in re.findall(r"<svg.*?</svg>", page, re.S):

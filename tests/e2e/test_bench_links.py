@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests lapse-bench's NATS client with real NATS servers: the measurements, a node failure during a run, and an existing server."""
+"""Tests lapse-bench's NATS client with real NATS servers: the measurements, a node failure during a run, and an
+existing server."""
 
 import json
 import os

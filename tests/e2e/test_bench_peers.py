@@ -122,9 +122,8 @@ class Comparison(unittest.TestCase):
         report, text = session.compare()
         row = row_of(report, "last of 3 watchers, p50")
         self.assertEqual(row["figures"]["lapse"]["median"], 10)
-        self.assertEqual(
-            row["ratio_to_best_peer"], 0.25
-        )  # The ratios are 1/4 and 10/40. Comparing medians would give 10/22.
+        # The ratios are 1/4 and 10/40. Comparing medians would give 10/22.
+        self.assertEqual(row["ratio_to_best_peer"], 0.25)
         self.assertFalse(row["peer_wins"])
         self.assertIn("10.0 [1.00..10.0]", text)
 

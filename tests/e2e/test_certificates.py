@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests the expiry and renewal of certificates in a running cluster. Renewal needs no signal, and nodes warn before expiry."""
+"""Tests the expiry and renewal of certificates in a running cluster. Renewal needs no signal, and nodes warn before
+expiry."""
 import json
 import os
 import shutil
@@ -49,14 +50,16 @@ def days_left(node, metric):
 
 
 def days_to_expiry(cluster, asked, node):
-    """Returns the days until the certificate of `node` expires, according to `lapse cluster status` at the node `asked`."""
+    """Returns the days until the certificate of `node` expires, according to `lapse cluster status` at the node
+    `asked`."""
     status = json.loads(cluster.said("operator", "cluster", "status", "--output", "json", node=asked))
     ends = next(of.get("certificate_expires_ms", 0) for of in status["nodes"] if int(of["id"]) == node.id)
     return (int(ends) - int(status["time_ms"])) / 86_400_000
 
 
 class Secrets:
-    """A node's files as Kubernetes mounts them: symbolic links into a directory, which is itself a link that is replaced on update."""
+    """A node's files as Kubernetes mounts them: symbolic links into a directory, which is itself a link that is
+    replaced on update."""
 
     def __init__(self, cluster, node):
         self.cluster, self.node, self.versions = cluster, node, 0
@@ -160,9 +163,8 @@ class Clock(unittest.TestCase):
             )
             for step in "+7168d", "-7168d":
                 clock.write_text(f"{step}\n")
-                cluster.renew(
-                    "operator", node
-                )  # Use a new connection, because an open one is rechecked only once a minute.
+                # Use a new connection, because an open one is rechecked only once a minute.
+                cluster.renew("operator", node)
                 self.assertEqual(cluster.status(node).state, "leader")
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")

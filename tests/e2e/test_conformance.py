@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 """The conformance suite for reverse proxies. Every proxy runs the same cases with its configuration from dist/.
 
-A user with access to one page sends ambiguous and forged requests over HTTP/1.1 and HTTP/2. The application records what it receives, and every
-possible interpretation of those requests must stay within the grant. Other cases revoke the grant of an open stream, or stop the agent.
+A user with access to one page sends ambiguous and forged requests over HTTP/1.1 and HTTP/2. The application records
+what it receives, and every possible interpretation of those requests must stay within the grant. Other cases revoke the
+grant of an open stream, or stop the agent.
 
-This file runs Debian's proxies, and test_conformance_current.py runs the current releases of Caddy and Traefik. Requires CAP_NET_ADMIN."""
+This file runs Debian's proxies, and test_conformance_current.py runs the current releases of Caddy and Traefik.
+Requires CAP_NET_ADMIN."""
 
 import contextlib
 import functools
@@ -32,7 +34,8 @@ ALLOWED = {
     "tunnel": "websocket",
     "address": "127.0.0.1",
 }
-# Maps each header to the key of ALLOWED that applications read from it. The application must receive only the values in ALLOWED.
+# Maps each header to the key of ALLOWED that applications read from it. The application must receive only the values in
+# ALLOWED.
 MEANINGS = {
     "host": "host",
     "x-forwarded-host": "host",
@@ -67,7 +70,8 @@ EXIT_NOT_ENDED = 7
 
 
 class Application:
-    """Records each request and returns 200. Below /stream it opens a WebSocket or an event stream, and passes it to the test."""
+    """Records each request and returns 200. Below /stream it opens a WebSocket or an event stream, and passes it to the
+    test."""
 
     def __init__(self):
         self.requests, self.streams = [], queue.Queue()
@@ -94,7 +98,8 @@ class Application:
             b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
             b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"
             if is_websocket
-            else b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n"
+            else b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nX-Accel-Buffering: no\r\n"
+            b"Connection: close\r\n\r\n"
         )
         self.streams.put(connection.dup())
 
@@ -109,9 +114,8 @@ def interpretations(request):
     ]
     for line in request[1:]:
         name, _, value = line.partition(":")
-        if meaning := MEANINGS.get(
-            name.lower().replace("_", "-").replace(".", "-")
-        ):  # PHP does not distinguish these characters.
+        # PHP does not distinguish these characters.
+        if meaning := MEANINGS.get(name.lower().replace("_", "-").replace(".", "-")):
             found.append((meaning, value.strip().removeprefix("user:")))
     return found
 
@@ -183,7 +187,8 @@ class Conformance:
         return socket.create_connection(("127.0.0.1", port), timeout=harness.WAIT_TIMEOUT_S)
 
     def exchange(self, port, request, read_response, forwarded):
-        """Sends a request, and checks what the application has received. `forwarded` is None if the proxy may forward or reject it."""
+        """Sends a request, and checks what the application has received. `forwarded` is None if the proxy may forward
+        or reject it."""
         with self.connect(port) as connection, connection.makefile("rb") as file, contextlib.suppress(ConnectionError):
             connection.sendall(request)
             read_response(file)
@@ -326,8 +331,9 @@ class Conformance:
     # --- Streams
 
     def open_streams(self, path):
-        """Opens a WebSocket, and an event stream over each HTTP version. Each request has a forged X-Client-Connection header that names an idle
-        connection. Returns the sockets of the client and of the application for each stream."""
+        """Opens a WebSocket, and an event stream over each HTTP version. Each request has a forged X-Client-Connection
+        header that names an idle connection. Returns the sockets of the client and of the application for each
+        stream."""
         idle = self.enterContext(self.connect(self.proxy.port))
         forged = {"X-Client-Connection": "{} {} {} {} HTTP/1.1".format(*idle.getsockname(), *idle.getpeername())}
         streams = {}

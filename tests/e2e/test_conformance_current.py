@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Runs the conformance suite against current releases of Caddy and Traefik. Debian has neither, so they are taken from PATH."""
+"""Runs the conformance suite against current releases of Caddy and Traefik. Debian has neither, so they are taken from
+PATH."""
 
 import unittest
 

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Tests that WebSockets, downloads and uploads through nginx and HAProxy are terminated when access ends.
 
-The agent closes the client's TCP connection, so a proxy needs only the shipped configuration. Without CAP_NET_ADMIN, the test exits with 77."""
+The agent closes the client's TCP connection, so a proxy needs only the shipped configuration. Without CAP_NET_ADMIN,
+the test exits with 77."""
 
 import itertools
 import signal
@@ -25,7 +26,8 @@ PIECE_S = 0.002
 
 
 class Application:
-    """The upstream application, in raw HTTP. It serves an echoing WebSocket, an endless download, a counted upload and a small page."""
+    """The upstream application, in raw HTTP. It serves an echoing WebSocket, an endless download, a counted upload and
+    a small page."""
 
     def __init__(self):
         self.taken = 0
@@ -233,7 +235,8 @@ action = read
                     "127.0.0.1:7480": f"127.0.0.1:{cls.agent_port}",
                     "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}",
                     "127.0.0.1:8081": f"127.0.0.1:{cls.application.port}",
-                    "user dev1 insecure-password change-me": "user dev1 insecure-password pw\n    user dev2 insecure-password pw",
+                    "user dev1 insecure-password change-me": "user dev1 insecure-password pw\n"
+                    "    user dev2 insecure-password pw",
                 },
             )
         )
@@ -304,7 +307,8 @@ action = read
         taken = self.application.taken
         self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S), "the transfer continues after the revocation")
         print(
-            f"{name}: {'upload' if send else 'download'}: last byte {(client.last - began) * 1000:.1f} ms after Revoke was called, which took "
+            f"{name}: {'upload' if send else 'download'}: last byte {(client.last - began) * 1000:.1f} ms after "
+            "Revoke was called, which took "
             f"{(returned - began) * 1000:.1f} ms",
             flush=True,
         )
@@ -333,7 +337,8 @@ action = read
         self.both(check)
 
     def test_another_local_user_cannot_attach_a_connection_to_a_different_grant(self):
-        """Any local user can reach the agent's port. A process other than the proxy sends a check for dev2 that names dev1's connection."""
+        """Any local user can reach the agent's port. A process other than the proxy sends a check for dev2 that names
+        dev1's connection."""
 
         def check(_, port):
             (grant, path), (_, other_path) = self.grant("chat"), self.grant("chat", "dev2")
@@ -417,8 +422,8 @@ action = read
         self.assertIn('"permit":true', fetch(self.agent_port, "/v1/check", JSON, "POST", check_request)[2])
         with refused(self, grpc.StatusCode.ABORTED, "web1"):
             self.revoke(grant)
-        # The agent cannot find an untracked request by scanning for connections. Of the two restarts below, only the second has its exposure
-        # resolved.
+        # The agent cannot find an untracked request by scanning for connections. Of the two restarts below, only the
+        # second has its exposure resolved.
         absences = []
         for _ in range(2):
             self.grant("page")

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse console`: authentication, the calls that it forwards, and its behaviour when nodes fail or a login expires."""
+"""Tests `lapse console`: authentication, the calls that it forwards, and its behaviour when nodes fail or a login
+expires."""
 
 import base64
 import contextlib
@@ -100,9 +101,8 @@ class Authentication(WithCluster):
         folder = ROOT / "client/console/pages"
         for file in (file for file in folder.iterdir() if file.name != "meson.build"):
             path = "/" if file.name == "index.html" else f"/{file.name}"
-            with console.open(
-                path, headers={"Lapse-Token": None, "Sec-Fetch-Site": "cross-site"}
-            ) as page:  # Simulates a link from another site.
+            # Simulates a link from another site.
+            with console.open(path, headers={"Lapse-Token": None, "Sec-Fetch-Site": "cross-site"}) as page:
                 self.assertEqual(page.read(), file.read_bytes())
                 tag = page.headers["ETag"]
                 self.assertIn("script-src 'self';", page.headers["Content-Security-Policy"])
@@ -386,9 +386,8 @@ class Events(WithCluster):
 class Logins(unittest.TestCase):
     def test_an_expired_login_is_reported_and_a_new_login_is_picked_up(self):
         issuer, cluster = self.enterContext(Issuer()), self.enterContext(LoginCluster())
-        cluster.apply_issuer(
-            issuer, certificate="4s"
-        )  # This lifetime is so short that the certificate is renewed almost immediately.
+        # This lifetime is so short that the certificate is renewed almost immediately.
+        cluster.apply_issuer(issuer, certificate="4s")
         cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         issuer.people["dev1"] = {"preferred_username": "dev1"}
         issuer.person, dev = "dev1", Person(cluster, "dev1")

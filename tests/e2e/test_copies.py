@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests data directories that were copied, rolled back or damaged. The node must detect each case and report the next step."""
+"""Tests data directories that were copied, rolled back or damaged. The node must detect each case and report the next
+step."""
 
 import shutil
 import signal

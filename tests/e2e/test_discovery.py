@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests that clients discover the cluster's members, and that they no longer trust a removed node (docs/concepts/node-discovery.md)."""
+"""Tests that clients discover the cluster's members, and that they no longer trust a removed node
+(docs/concepts/node-discovery.md)."""
 
 import datetime
 import json
@@ -23,7 +24,7 @@ from harness import (
     principal,
     run,
     spiffe_id,
-)  # noqa: E402, F401
+)
 from postgres import Postgres, Session, programs  # noqa: E402
 from proxies import Process, fetch  # noqa: E402
 import test_proxy  # noqa: E402
@@ -163,7 +164,8 @@ class Seeds(Case):
 
 class RemovedNode(Case):
     def impersonate(self, cluster, removed):
-        """Starts a cluster of one node with the key and the address of the removed node. It grants dev1 what the real cluster does not."""
+        """Starts a cluster of one node with the key and the address of the removed node. It grants dev1 what the real
+        cluster does not."""
         impostor = Cluster(nodes=1, name=cluster.name)
         self.addCleanup(impostor.__exit__, None, None, None)
         impostor.pki = cluster.pki
@@ -183,10 +185,11 @@ class RemovedNode(Case):
             lambda: f"removed {removed.id}\n" in (informed.state / "members").read_text(),
         )
         informed.stop()
+        # Remove these files, because the agent could also detect the fake cluster from them.
         for name in (
             "history.json",
             "audit-head.json",
-        ):  # Remove these files, because the agent could also detect the fake cluster from them.
+        ):
             (informed.state / name).unlink(missing_ok=True)
 
         self.impersonate(cluster, removed)

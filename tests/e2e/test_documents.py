@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Runs the commands of README.md and docs/, as written, against a cluster from scripts/dev-cluster.
 
-Each test follows one document. It runs each command as a reader would, and then verifies the documented result. Access is verified at an
-enforcement point. A test fails if its document has a command that it does not run."""
+Each test follows one document. It runs each command as a reader would, and then verifies the documented result. Access
+is verified at an enforcement point. A test fails if its document has a command that it does not run."""
 
 import json
 import os
@@ -97,7 +97,8 @@ class DocumentsTest(unittest.TestCase):
         ]
         for name in "scripts", "docs":
             (reader.work / name).symlink_to(ROOT / name)
-        # Each command runs in a new shell, so the test supplies the variables and the function of the first two commands.
+        # Each command runs in a new shell, so the test supplies the variables and the function of the first two
+        # commands.
         self.assertIn('DIR="$PWD/run/quickstart"', reader.take("export PATH="))
         reader.values |= {
             "DIR": str(cluster),
@@ -262,7 +263,8 @@ class DocumentsTest(unittest.TestCase):
         )
         self.assertRegex(
             log,
-            f"changed request_id=INC-4711 principal=user:operator method=Grants/Revoke code=OK ms=.* revision={revision} ",
+            "changed request_id=INC-4711 principal=user:operator method=Grants/Revoke code=OK ms=.* "
+            f"revision={revision} ",
         )
         reader.is_through()
 
@@ -365,7 +367,8 @@ class DocumentsTest(unittest.TestCase):
         reader = Reader(self, "docs/guides/policies.md")
         reader.shell(
             "dev1",
-            "git init -q . && git -c user.name=dev1 -c user.email=dev1@corp.example commit -q --allow-empty -m policies",
+            "git init -q . && git -c user.name=dev1 -c user.email=dev1@corp.example commit -q "
+            "--allow-empty -m policies",
         )
         request = (
             "lapse request --resource db/prod/orders --action read --duration 15m --reason 'a slow query' --output id"
@@ -419,9 +422,8 @@ class DocumentsTest(unittest.TestCase):
         for command in ("lapse audit keys", "lapse audit head", "lapse audit export"):
             reader.does(command, "auditor")
         reader.does("lapse audit verify", "auditor")
-        archive = reader.take("lapse audit archive").replace(
-            "--before -1d", "--records 5"
-        )  # No record in this cluster is a day old.
+        # No record in this cluster is a day old.
+        archive = reader.take("lapse audit archive").replace("--before -1d", "--records 5")
         self.assertIn("audit-archive is complete", reader.shell("auditor", archive))
         self.assertIn("form one chain", reader.does("lapse audit verify", "auditor"))
         self.assertIn("found it", reader.does("lapse evidence", "auditor"))
@@ -451,7 +453,8 @@ class DocumentsTest(unittest.TestCase):
         self.assertIn("2026-q1", reader.does("lapse campaign list"))
         reader.shell(
             "operator",
-            "lapse eligibility put soon --member user:dev2 --resource host/web1 --expires +7d --reason 'two shifts' --yes",
+            "lapse eligibility put soon --member user:dev2 --resource host/web1 --expires +7d --reason 'two "
+            "shifts' --yes",
         )
         self.assertIn("ENDS_SOON", reader.does("lapse review"))
         reader.values["GRANT"] = reader.grant("dev1", "db/prod/orders", "--bind-network 192.0.2.0/24", action="read")
@@ -468,9 +471,8 @@ class DocumentsTest(unittest.TestCase):
             return text.replace("lapse1.example.org:7400", reader.endpoints)
 
         def answer():
-            return json.JSONDecoder().raw_decode(reader.does("curl", "dev1"))[0][
-                "grant"
-            ]  # The JSON is followed by curl's progress output.
+            # The JSON is followed by curl's progress output.
+            return json.JSONDecoder().raw_decode(reader.does("curl", "dev1"))[0]["grant"]
 
         reader.commands = [here(command) for command in reader.commands]
         reader.does("cat >lapse.curl", "dev1")

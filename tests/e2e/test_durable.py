@@ -1,8 +1,10 @@
 #!/usr/bin/python3
-"""Tests G1 and G2 with real processes. Under load, each node in turn and then all nodes at once are killed with SIGKILL.
+"""Tests G1 and G2 with real processes. Under load, each node in turn and then all nodes at once are killed with
+SIGKILL.
 
-In each round, writers keep writing to any node that responds, while one node or all three are killed and restarted. Every acknowledged grant
-must then be in the acknowledged state at the same revision, or in a later state. All nodes must have the same digest."""
+In each round, writers keep writing to any node that responds, while one node or all three are killed and restarted.
+Every acknowledged grant must then be in the acknowledged state at the same revision, or in a later state. All nodes
+must have the same digest."""
 
 import random
 import threading
@@ -48,13 +50,13 @@ class Writer(threading.Thread):
                 if known:
                     raise
                 self.last_error = f"{method} on node {node.id}: {error.code().name} {error.details()}"
-                self.cluster.renew(
-                    user, node
-                )  # The old channel may fail with "Socket closed" forever. See Cluster.renew.
+                # The old channel may fail with "Socket closed" forever. See Cluster.renew.
+                self.cluster.renew(user, node)
                 time.sleep(0.01)
                 continue
             except (grpc.FutureTimeoutError, grpc.FutureCancelledError, ValueError) as error:
-                # Either grpcio missed its own deadline, which no server can cause, or another writer has replaced this channel.
+                # Either grpcio missed its own deadline, which no server can cause, or another writer has replaced this
+                # channel.
                 self.last_error = f"{method} on node {node.id}: {type(error).__name__}"
                 self.cluster.renew(user, node)
                 continue

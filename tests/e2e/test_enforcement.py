@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests Enforcement.Subscribe with real processes: registration, snapshots, failover, fencing, deregistration and protocol violations."""
+"""Tests Enforcement.Subscribe with real processes: registration, snapshots, failover, fencing, deregistration and
+protocol violations."""
 
 import os
 import queue

@@ -32,8 +32,8 @@ class Executables(unittest.TestCase):
         self.assertEqual(loaded_libraries("lapse-proxy") & large, {"microhttpd", "pq", "systemd"})
 
     def test_the_agent_contains_no_code_of_other_programs(self):
-        """The agent for PAM runs as root, so it must contain no unneeded code. To validate each symbol prefix, the test also finds it in the
-        program that owns it."""
+        """The agent for PAM runs as root, so it must contain no unneeded code. To validate each symbol prefix, the test
+        also finds it in the program that owns it."""
 
         def symbols(name):
             return execute("nm", "--defined-only", "--format=just-symbols", LAPSE.with_name(name)).stdout

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Exposures in the CLI: the list, attestations, exit codes, the evidence and the report (docs/concepts/revocations.md)."""
+"""Exposures in the CLI: the list, attestations, exit codes, the evidence and the report
+(docs/concepts/revocations.md)."""
 
 import json
 import subprocess
@@ -231,7 +232,8 @@ class Exposures(unittest.TestCase):
             report = self.lapse("report").stdout
         self.assertRegex(report, "(?s)0 open, 1 resolved by evidence, 1 attested.*the host is off")
 
-        # Nothing verifies the sessions of a check-only point, even if it has the ID of a point whose exposure was resolved.
+        # Nothing verifies the sessions of a check-only point, even if it has the ID of a point whose exposure was
+        # resolved.
         grant = self.cluster.request_active(resource="scanned/db")
         with Point(self.cluster, "scanned", scope=["scanned/*"], ends="NOTHING"):
             self.lapse("revoke", grant.id, code=7)

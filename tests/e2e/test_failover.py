@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests how the loss of a leader is detected.
 
-The exit of its process is detected at once. A leader that stops cleanly transfers leadership, so no early election is needed. A silent leader
-is replaced when a majority receives nothing from it."""
+The exit of its process is detected at once. A leader that stops cleanly transfers leadership, so no early election is
+needed. A silent leader is replaced when a majority receives nothing from it."""
 
 import signal
 import time
@@ -12,10 +12,11 @@ from harness import Cluster, eventually, generated
 
 Cluster.timing = {}  # These tests exercise elections.
 
-# The timeout is long enough that an election caused by it cannot be mistaken for an early election, even on a busy machine.
+# The timeout is long enough that an election caused by it cannot be mistaken for an early election, even on a busy
+# machine.
 LONG_ELECTION_TIMEOUT = {"raft-election-timeout-ms": 5000, "raft-heartbeat-ms": 50}
-# For this many seconds, a new follower is still learning the usual gaps between messages, and waits for the full election timeout. See LEARN_MS in
-# raft/consensus/consensus_silence.c.
+# For this many seconds, a new follower is still learning the usual gaps between messages, and waits for the full
+# election timeout. See LEARN_MS in raft/consensus/consensus_silence.c.
 LEARN_S = 60
 
 

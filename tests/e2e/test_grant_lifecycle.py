@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests the lifecycle of a grant with a third-party client over mutual TLS: request, approval, use and revocation, as seen on every node."""
+"""Tests the lifecycle of a grant with a third-party client over mutual TLS: request, approval, use and revocation, as
+seen on every node."""
 
 import pathlib
 import threading
@@ -233,7 +234,8 @@ class GrantLifecycle(unittest.TestCase):
         assert_conventional(self, node.http("/metrics")[1])
 
     def test_the_services_are_found_by_reflection_alone(self):
-        """A client without Lapse's .proto files builds messages from the server's descriptors and makes a successful call."""
+        """A client without Lapse's .proto files builds messages from the server's descriptors and makes a successful
+        call."""
         import reflection_client
 
         channel = self.cluster._cached("dev1", self.cluster.nodes[1])

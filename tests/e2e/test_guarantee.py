@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests G5 and G6 with real guards, while processes are paused and killed.
 
-After a revocation has returned OK, no enforcement point permits the grant in a check that begins later. A point that loses contact with the
-cluster denies all access within its lease."""
+After a revocation has returned OK, no enforcement point permits the grant in a check that begins later. A point that
+loses contact with the cluster denies all access within its lease."""
 
 import os
 import random
@@ -79,8 +79,8 @@ class Guarantee(WithProbes):
     def wake(self, stopped, other):
         """Resumes the guard. It must deny first, and then permit the grant that is still active.
 
-        On a busy machine, the network thread may run before the checking thread. The guard then already knows that its lease expired, and is
-        starting again."""
+        On a busy machine, the network thread may run before the checking thread. The guard then already knows that its
+        lease expired, and is starting again."""
         resumed_ns = stopped.resume()
         stopped.wait_permits(other, resumed_ns)
         # The check that was in progress at the pause may still complete. The next check must deny.
@@ -161,7 +161,8 @@ class Guarantee(WithProbes):
         self.cluster.assert_one_history()
 
     def round(self, fault, draw, grant, probes):
-        """Revokes a grant, injects a fault shortly before, during or after the revocation, and then repairs the fault."""
+        """Revokes a grant, injects a fault shortly before, during or after the revocation, and then repairs the
+        fault."""
         victim, request_id, repairs = draw.choice(probes), str(uuid.uuid4()), []
         before_s, after_s = draw.choice(
             [(0, draw.uniform(0, 0.02)), (draw.uniform(0, 0.1), 0), (0, draw.uniform(0.02, 0.2))]
@@ -194,7 +195,8 @@ class Guarantee(WithProbes):
         found = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id).barrier
         self.assertEqual(found.id, answer.barrier.id)
 
-    # Each method below returns a function that injects a fault. That function returns another function, which repairs the fault.
+    # Each method below returns a function that injects a fault. That function returns another function, which repairs
+    # the fault.
 
     def kill_guard(self, victim):
         def fault():

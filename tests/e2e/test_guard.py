@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests guards in real processes.
 
-A new grant works on first use. Uses are counted across all guards. Sessions end with their grants. Only one guard can hold an ID. A
-revocation's receipts show which guards confirmed it."""
+A new grant works on first use. Uses are counted across all guards. Sessions end with their grants. Only one guard can
+hold an ID. A revocation's receipts show which guards confirmed it."""
 
 import json
 import threading

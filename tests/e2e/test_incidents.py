@@ -28,7 +28,8 @@ lapse cluster roles set user:operator operator"""
 
 
 class OnCall(Reader):
-    """Runs the commands for the administration host. tests/machines/test_incidents.sh covers the commands that run through ssh."""
+    """Runs the commands for the administration host. tests/machines/test_incidents.sh covers the commands that run
+    through ssh."""
 
     def __init__(self, test):
         super().__init__(test, PAGE, nodes=3)
@@ -132,7 +133,8 @@ class Incidents(unittest.TestCase):
         reader.point(user="proxy1-new")
 
     def test_no_operator_is_left(self):
-        """The attacker has removed the operator role from all other users. An administrator with root on the machines recovers the cluster."""
+        """The attacker has removed the operator role from all other users. An administrator with root on the machines
+        recovers the cluster."""
         with Cluster() as cluster:
             cluster.lapse("operator", "cluster", "roles", "set", "user:oncall", "operator", "approver")
             cluster.lapse("oncall", "cluster", "roles", "set", "user:operator", "--remove")

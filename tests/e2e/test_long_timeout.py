@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests that `--timeout 150s` applies at every stage: the command, the node that receives the call, and its wait for enforcement points."""
+"""Tests that `--timeout 150s` applies at every stage: the command, the node that receives the call, and its wait for
+enforcement points."""
 
 import time
 import unittest

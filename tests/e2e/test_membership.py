@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests membership changes, such as replacing a node that has lost its disk by a node with a new ID (docs/operations/replace-node.md)."""
+"""Tests membership changes, such as replacing a node that has lost its disk by a node with a new ID
+(docs/operations/replace-node.md)."""
 
 import os
 import shutil
@@ -10,7 +11,8 @@ from harness import LAPSED, Cluster, Node, eventually, grpc, free_ports, generat
 
 class Membership(unittest.TestCase):
     def change(self, cluster, method, **fields):
-        """Sends a membership change to the leader, and retries if the leader has changed or another change is in progress."""
+        """Sends a membership change to the leader, and retries if the leader has changed or another change is in
+        progress."""
 
         def attempt():
             try:

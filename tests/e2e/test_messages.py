@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests the CLI's messages: reasons are accurate, printed times are accepted as input, and user input cannot hide or reorder output."""
+"""Tests the CLI's messages: reasons are accurate, printed times are accepted as input, and user input cannot hide or
+reorder output."""
 
 import json
 import os
@@ -179,7 +180,8 @@ class Messages(unittest.TestCase):
         ).stdout
 
     def test_relative_times_are_counted_by_the_cluster(self):
-        """Relative times count from the moment at which the cluster accepts the request. The client's clock is not used."""
+        """Relative times count from the moment at which the cluster accepts the request. The client's clock is not
+        used."""
         grant = json.loads(
             self.lapse(
                 "dev1", "get", self.ask("db/relative", "--deadline", "+2h", "--not-before", "+1m"), "--output", "json"

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The build without optional features, which scripts/quickstart uses. It must link, and must reject a configuration that needs a feature."""
+"""The build without optional features, which scripts/quickstart uses. It must link, and must reject a configuration
+that needs a feature."""
 
 import os
 import pathlib

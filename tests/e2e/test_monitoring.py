@@ -3,14 +3,15 @@
 
 Checks dist/monitoring in less than a minute. With --files, only the first two checks run, which need no cluster.
 
-1. The alerts pass their tests, and the tests fail when a threshold or a duration changes (with --files: when a threshold is raised).
+1. The alerts pass their tests, and the tests fail when a threshold or a duration changes (with --files: when a
+   threshold is raised).
 2. The runbook of each alert exists.
-3. A real Prometheus scrapes a real cluster with an agent, a proxy, a gateway and a prober. Every dashboard query has a result, and so has
-   every alert's query without its threshold. Killing a node raises an alert. An exposure appears in the gauge of every node and raises
-   its alert, and an attestation clears both.
+3. A real Prometheus scrapes a real cluster with an agent, a proxy, a gateway and a prober. Every dashboard query has a
+   result, and so has every alert's query without its threshold. Killing a node raises an alert. An exposure appears in
+   the gauge of every node and raises its alert, and an attestation clears both.
 
-Requires a build (LAPSE_BUILD, default build/) and Debian's package "prometheus". Exits with 0 on success, 1 on failure, and 77 if Prometheus is
-missing."""
+Requires a build (LAPSE_BUILD, default build/) and Debian's package "prometheus". Exits with 0 on success, 1 on failure,
+and 77 if Prometheus is missing."""
 
 import contextlib
 import json
@@ -78,7 +79,8 @@ def failing_tests(alerts):
 
 
 def check_tests_notice(alerts, thorough):
-    """Asserts that the tests detect changed alerts. All alerts can be changed at once, because each test covers only one alert."""
+    """Asserts that the tests detect changed alerts. All alerts can be changed at once, because each test covers only
+    one alert."""
     names = {name for name, _, _ in ALERT.findall(alerts)}
     require(len(names) == alerts.count("- alert:"), "an alert's expr doesn't end with a comparison and a whole number")
     waiting = {name for name in names if re.search(rf"alert: {name}\n.*\n +for:", alerts)}

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests how the agent closes Multipath TCP connections. None of Debian's proxies accepts them, so the test holds both sockets and sends the
-check itself. It runs in a network namespace of its own, and requires root."""
+"""Tests how the agent closes Multipath TCP connections. None of Debian's proxies accepts them, so the test holds both
+sockets and sends the check itself. It runs in a network namespace of its own, and requires root."""
 
 import itertools
 import json
@@ -32,7 +32,8 @@ class MultipathTest(unittest.TestCase):
         certificate, key, ca = cls.cluster.pki.files("proxy1")
         config = cls.cluster.dir / "agent.conf"
         config.write_text(
-            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
+            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca}\n"
             f"[point]\nid = web1\nscope = web/*\nstate-directory = {cls.cluster.dir}/agent\n"
             f"[http]\nlisten = 127.0.0.1:{cls.agent_port}\n[connections]\nports = {cls.port}\n"
         )
@@ -132,9 +133,8 @@ class MultipathTest(unittest.TestCase):
         self.agent.start()
         self.wait_ready()
         self.cluster.wait_replaced("web1")
-        self.assertNotEqual(
-            self.revoke(grant, "--wait", "--timeout", "2s"), 0
-        )  # The timeout gives the agent time to report success too early.
+        # The timeout gives the agent time to report success too early.
+        self.assertNotEqual(self.revoke(grant, "--wait", "--timeout", "2s"), 0)
         self.assert_exposure_lasts_until_closed(server)
 
 

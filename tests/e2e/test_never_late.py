@@ -54,13 +54,15 @@ class NeverLate(unittest.TestCase):
                 )
                 self.assertFalse(response.allowed)
                 print(
-                    f"leader killed before the deadline; expired {event.time_ms - grant.deadline_ms} ms after it (cluster time)"
+                    f"leader killed before the deadline; expired {event.time_ms - grant.deadline_ms} ms after it "
+                    "(cluster time)"
                 )
                 leader.start()
                 cluster.wait_ready()
 
     def test_G3_never_late_no_node_allows_after_the_deadline_even_before_the_expiry_is_committed(self):
-        """Checks run continuously on every node around the deadline. The result depends only on cluster time, not on the expiry event."""
+        """Checks run continuously on every node around the deadline. The result depends only on cluster time, not on
+        the expiry event."""
         with Cluster() as cluster:
             grant = cluster.request_active(duration_ms=800)
             check_request = dict(subject=principal("dev1"), resource="db/prod/orders", action="read")
@@ -101,7 +103,8 @@ class NeverLate(unittest.TestCase):
             self.assertEqual(ended.deadline_ms, grant.deadline_ms)
 
     def test_a_paused_leader_serves_no_stale_read(self):
-        """After SIGCONT, the old leader must not serve a read from its outdated state, because it has no quorum in its old term."""
+        """After SIGCONT, the old leader must not serve a read from its outdated state, because it has no quorum in its
+        old term."""
         with Cluster() as cluster:
             grant = cluster.request_active()
             leader = cluster.leader()

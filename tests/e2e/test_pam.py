@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests pam_lapse.so in Debian's pamtester, sudo and sshd, with a real agent and a real cluster.
 
-The test runs in its own mount namespace with a private /etc/pam.d and /etc/sudoers, so it cannot change the machine's configuration even if it
-crashes. This requires root."""
+The test runs in its own mount namespace with a private /etc/pam.d and /etc/sudoers, so it cannot change the machine's
+configuration even if it crashes. This requires root."""
 
 import contextlib
 import http.client
@@ -44,11 +44,13 @@ WITHOUT_CGROUPS = (
     "private",
     "sh",
     "-c",
-    'for tree in /sys/fs/cgroup /sys/fs/cgroup/unified; do ! mountpoint -q $tree || mount -o remount,bind,ro $tree; done; exec "$@"',
+    "for tree in /sys/fs/cgroup /sys/fs/cgroup/unified; do ! mountpoint -q $tree || mount -o remount,bind,ro $tree; "
+    'done; exec "$@"',
     "sh",
 )
 
-# A program that forks repeatedly after it is signalled, with each parent exiting at once. It appends to a file for as long as it runs.
+# A program that forks repeatedly after it is signalled, with each parent exiting at once. It appends to a file for as
+# long as it runs.
 HOPPER = """
 import os, signal, sys, time
 told = []
@@ -66,7 +68,8 @@ while time.monotonic() < until:
     os.write(out, b".")
 """
 
-# A shell with several kinds of children: ordinary, in another session, and orphaned with signals ignored. Each process writes its pid.
+# A shell with several kinds of children: ordinary, in another session, and orphaned with signals ignored. Each process
+# writes its pid.
 SESSION = """
 echo $$ >>{pids}
 sh -c 'echo $$ >>{pids}; exec sleep 1000' &
@@ -212,7 +215,10 @@ class PamTest(unittest.TestCase):
     @classmethod
     def write_services(cls):
         def line(kind, user, resource, action, more=""):
-            return f"{kind} required {MODULE} socket={cls.agent.socket} subject=user:{user} resource={resource} action={action} {more}\n"
+            return (
+                f"{kind} required {MODULE} socket={cls.agent.socket} subject=user:{user} resource={resource} "
+                f"action={action} {more}\n"
+            )
 
         def service(name, user, resource, action, more="", head=""):
             lines = [line(kind, user, resource, action, more) for kind in ("account", "session")]
@@ -367,7 +373,8 @@ Defaults:sys pam_service=lapse-test-account
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
             log.bind(str(directory / "log"))
             script = (
-                'mount --rbind /dev "$0/dev" && mount -t tmpfs -o mode=755 lapse-test /dev && ln -s "$0"/dev/* /dev/ && ln -sf "$0/log" /dev/log && '
+                'mount --rbind /dev "$0/dev" && mount -t tmpfs -o mode=755 lapse-test /dev && ln -s "$0"/dev/* /dev/ '
+                '&& ln -sf "$0/log" /dev/log && '
                 'exec "$@"'
             )
             done = subprocess.run(
@@ -585,9 +592,8 @@ Defaults:sys pam_service=lapse-test-account
         self.grant("daemon", "host/counted", "sudo", max_uses=3)
         self.assertEqual(self.sudo("true", user="daemon")[0], 0)
         self.assertEqual(self.sudo("true", user="daemon")[0], 0)
-        self.sudo(
-            "true", user="daemon"
-        )  # The last use ends the grant, which may terminate this session before it finishes.
+        # The last use ends the grant, which may terminate this session before it finishes.
+        self.sudo("true", user="daemon")
         self.assertNotEqual(self.sudo("true", user="daemon")[0], 0)
 
     def test_without_the_agent_all_access_is_denied(self):
@@ -686,8 +692,10 @@ Defaults:sys pam_service=lapse-test-account
             "end_processes": True,
         }
         code = (
-            "import json, os, socket, sys, time; s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET); s.connect(sys.argv[1]); "
-            f"s.send(sys.argv[2].encode()); answer = json.loads(s.recv(4096)); print(answer['permit'], flush=True); {then}"
+            "import json, os, socket, sys, time; s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET); "
+            "s.connect(sys.argv[1]); "
+            "s.send(sys.argv[2].encode()); answer = json.loads(s.recv(4096)); print(answer['permit'], flush=True); "
+            f"{then}"
         )
         process = subprocess.Popen(
             [*prefix, sys.executable, "-c", code, str(self.agent.socket), json.dumps(begin)],
@@ -710,7 +718,8 @@ Defaults:sys pam_service=lapse-test-account
         )
 
     def revoked_after_closing(self):
-        """Revokes the grant of a closed session. Returns the number of failed points, and whether the client is still running."""
+        """Revokes the grant of a closed session. Returns the number of failed points, and whether the client is still
+        running."""
         grant = self.grant("dev1", "host/closed", "login")
         process = self.client(
             "dev1",
@@ -722,7 +731,8 @@ Defaults:sys pam_service=lapse-test-account
         return self.revoke(grant).failed, is_alive(process.pid)
 
     def test_a_client_that_has_closed_its_session_is_terminated(self):
-        """sudoedit closes its session before it writes the edited files, and a user can delay that by making them large."""
+        """sudoedit closes its session before it writes the edited files, and a user can delay that by making them
+        large."""
         self.assertEqual(self.revoked_after_closing(), (0, False))
 
     def test_a_client_that_starts_a_child_during_termination_is_terminated_with_it(self):
@@ -730,7 +740,8 @@ Defaults:sys pam_service=lapse-test-account
         process = self.client(
             "dev1",
             "host/late",
-            "time.sleep(0.3); p = os.spawnlp(os.P_NOWAIT, 'sleep', 'sleep', '1000'); print(p, flush=True); time.sleep(1000)",
+            "time.sleep(0.3); p = os.spawnlp(os.P_NOWAIT, 'sleep', 'sleep', '1000'); print(p, flush=True); "
+            "time.sleep(1000)",
         )
         self.assertEqual(self.revoke(grant).failed, 0)
         child = process.stdout.readline().strip()
@@ -779,7 +790,10 @@ Defaults:sys pam_service=lapse-test-account
         )
         with self.agent_of(*WITHOUT_CGROUPS, *hidden, *rights):
             grant = self.grant("dev1", "host/hidden", "login")
-            start = "import subprocess; print(subprocess.Popen(['sleep', '1000'], user='games').pid, flush=True); time.sleep(1000)"
+            start = (
+                "import subprocess; print(subprocess.Popen(['sleep', '1000'], user='games').pid, flush=True); "
+                "time.sleep(1000)"
+            )
             child = int(self.client("dev1", "host/hidden", start, rights).stdout.readline())
             self.addCleanup(os.kill, child, signal.SIGKILL)
             with self.assertRaises(grpc.RpcError):
@@ -811,8 +825,8 @@ Defaults:sys pam_service=lapse-test-account
         self.assertEqual(self.revoke(grant).failed, 0)
 
     def revoked_while_something_hops(self, name):
-        """Revokes the grant of a program that keeps forking. Returns whether the revocation succeeded, and whether the program still runs
-        afterwards."""
+        """Revokes the grant of a program that keeps forking. Returns whether the revocation succeeded, and whether the
+        program still runs afterwards."""
         grant = self.grant(USER, "host/web1", "sudo")
         marker = self.cluster.dir / f"hops-{name}"
         marker.write_text("")
@@ -863,7 +877,8 @@ Defaults:sys pam_service=lapse-test-account
             self.assertEqual(self.revoked_while_something_hops("reaper"), (True, False))
 
     def test_when_a_closed_session_leaves_processes_they_are_reported(self):
-        """A process that outlives its session may be a manually started service, so it is not terminated. The revocation must not report success."""
+        """A process that outlives its session may be a manually started service, so it is not terminated. The
+        revocation must not report success."""
 
         def check(name):
             grant = self.grant(USER, "host/web1", "sudo")
@@ -886,7 +901,8 @@ Defaults:sys pam_service=lapse-test-account
             self.assertIn("left running, because it had no cgroup of its own", check("reaper"))
 
     def test_when_the_users_systemd_has_started_processes_they_are_reported(self):
-        """The client moves to a login cgroup, as pam_systemd would arrange. The user's services run in a sibling cgroup."""
+        """The client moves to a login cgroup, as pam_systemd would arrange. The user's services run in a sibling
+        cgroup."""
         tree = next(
             path
             for path in (pathlib.Path("/sys/fs/cgroup/unified"), pathlib.Path("/sys/fs/cgroup"))
@@ -995,7 +1011,8 @@ time.sleep(1000)
             inner = subprocess.Popen(
                 [
                     *ssh,
-                    f"setpriv --reuid {USER} --clear-groups sudo -n sh -c 'trap \"\" HUP TERM; echo $$ >{marker}; while :; do sleep 1; done'",
+                    f'setpriv --reuid {USER} --clear-groups sudo -n sh -c \'trap "" HUP TERM; echo $$ >{marker}; '
+                    "while :; do sleep 1; done'",
                 ],
                 stdin=subprocess.DEVNULL,
             )
@@ -1008,8 +1025,8 @@ time.sleep(1000)
             self.assertEqual(self.revoke(inner_grant).failed, 0)
 
     def test_when_background_processes_exit_they_leave_no_zombies(self):
-        """sshd does not reap orphans, so any that it adopted would count towards ulimit -u. The test logs in as a user other than root, for whom
-        sshd runs a separate process."""
+        """sshd does not reap orphans, so any that it adopted would count towards ulimit -u. The test logs in as a user
+        other than root, for whom sshd runs a separate process."""
         passwd = self.cluster.dir / "passwd"
         passwd.write_text(
             pathlib.Path("/etc/passwd").read_text().replace("games:/usr/games:/usr/sbin/nologin", "games:/:/bin/sh")
@@ -1225,7 +1242,8 @@ UseDNS no
     # --- lapse probe
 
     def probed(self, identity, target, **how):
-        """Probes the target once as `identity`, which is also the Unix user name. Returns the exit code and the output."""
+        """Probes the target once as `identity`, which is also the Unix user name. Returns the exit code and the
+        output."""
         prober = Prober(
             self.cluster, {"target": {**target, "access-ms": 60000, "timeout-ms": 30000}}, identity=identity
         )
@@ -1264,12 +1282,18 @@ UseDNS no
 
     def test_the_socket_is_accessible_only_to_root(self):
         self.assertEqual(self.agent.socket.stat().st_mode & 0o777, 0o600)
-        code = "import socket,sys; s=socket.socket(socket.AF_UNIX,socket.SOCK_SEQPACKET); sys.exit(s.connect_ex(sys.argv[1])!=0)"
+        code = (
+            "import socket,sys; s=socket.socket(socket.AF_UNIX,socket.SOCK_SEQPACKET); "
+            "sys.exit(s.connect_ex(sys.argv[1])!=0)"
+        )
         done = subprocess.run([sys.executable, "-c", code, str(self.agent.socket)], user=USER, cwd="/")
         self.assertNotEqual(done.returncode, 0)
         # The agent rejects other users even if the file mode allows them to connect.
         self.agent.socket.chmod(0o666)
-        code = "import socket,sys; s=socket.socket(socket.AF_UNIX,socket.SOCK_SEQPACKET); s.connect(sys.argv[1]); print(s.recv(4096).decode())"
+        code = (
+            "import socket,sys; s=socket.socket(socket.AF_UNIX,socket.SOCK_SEQPACKET); s.connect(sys.argv[1]); "
+            "print(s.recv(4096).decode())"
+        )
         done = subprocess.run(
             [sys.executable, "-c", code, str(self.agent.socket)], user=USER, cwd="/", stdout=subprocess.PIPE, text=True
         )
@@ -1362,7 +1386,8 @@ def enter_private_mounts():
         sys.exit(77)
     os.environ["LAPSE_PRIVATE_MOUNTS"] = "yes"
     script = (
-        "mount -t tmpfs -o mode=755 lapse-test /etc/pam.d && install -m 440 /dev/null /etc/pam.d/sudoers && touch -a /etc/sudoers && "
+        "mount -t tmpfs -o mode=755 lapse-test /etc/pam.d && install -m 440 /dev/null /etc/pam.d/sudoers && touch -a "
+        "/etc/sudoers && "
         'mount --bind /etc/pam.d/sudoers /etc/sudoers && mkdir -p /run/sshd && exec "$@"'
     )
     os.execvp(

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse cluster plan`, and the steps of its run.sh that need no other machine. tests/machines/test_first_day.sh covers the other steps."""
+"""Tests `lapse cluster plan`, and the steps of its run.sh that need no other machine. tests/machines/test_first_day.sh
+covers the other steps."""
 
 import os
 import pathlib
@@ -172,7 +173,8 @@ class Plan(unittest.TestCase):
 
 
 class Replacement(unittest.TestCase):
-    """Tests the step `revoke` of run.sh after node 2 was replaced. In place of ssh, a script unpacks the files for each machine into a directory."""
+    """Tests the step `revoke` of run.sh after node 2 was replaced. In place of ssh, a script unpacks the files for each
+    machine into a directory."""
 
     def setUp(self):
         self.work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -209,7 +211,8 @@ class Replacement(unittest.TestCase):
         return done
 
     def revoked(self):
-        """Returns the certificates that OpenSSL reports as revoked under the CA file that all machines have received."""
+        """Returns the certificates that OpenSSL reports as revoked under the CA file that all machines have
+        received."""
         received = {file.parent.name: file.read_text() for file in self.work.glob("machines/*/ca.pem")}
         hosts = HOSTS[0], HOSTS[2], "lapse4.example.org", "db1.example.org", "backup.example.org"
         self.assertEqual(received, dict.fromkeys(hosts, (self.pki / "ca.pem").read_text()))
@@ -241,7 +244,8 @@ class Replacement(unittest.TestCase):
 
 
 class Machine(unittest.TestCase):
-    """Runs run.sh for one node whose machine is simulated by a directory. Its packages appear installed, and no service is started."""
+    """Runs run.sh for one node whose machine is simulated by a directory. Its packages appear installed, and no service
+    is started."""
 
     def setUp(self):
         self.work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -290,9 +294,8 @@ class Machine(unittest.TestCase):
         for name in "pki/node1.pem", "pki/login-signer-1.pem", "node1/node.pem", "node1/login-signer.pem":
             (self.dir / name).write_text("a certificate")
         self.assertEqual(self.steps("prepare").returncode, 0)
-        self.assertEqual(
-            list(self.etc.rglob("*.key")), []
-        )  # No key may be generated yet, or a copy of the disk would reveal the next renewal's key.
+        # No key may be generated yet, or a copy of the disk would reveal the next renewal's key.
+        self.assertEqual(list(self.etc.rglob("*.key")), [])
         (self.dir / "pki/node1.pem").unlink()
         self.assertEqual(self.steps("prepare").returncode, 0)
         self.assertEqual([key.name for key in self.etc.rglob("*.key")], ["node.key"])
@@ -307,7 +310,8 @@ class Machine(unittest.TestCase):
     def test_a_hostile_machine_cannot_control_the_terminal_or_fill_the_disk(self):
         self.stub(
             "ssh",
-            r"cat >/dev/null; printf '\033]52;c;aWQ=\a\r' | tee /dev/stderr; case $* in *.csr) yes | head -c 3000000; esac",
+            r"cat >/dev/null; printf '\033]52;c;aWQ=\a\r' | tee /dev/stderr; case $* in *.csr) yes | head -c 3000000; "
+            r"esac",
         )
         done = self.steps("prepare")
         self.assertNotRegex(done.stdout + done.stderr, "[\033\a]")
@@ -353,7 +357,8 @@ class Machine(unittest.TestCase):
             sql("ALTER DATABASE postgres SET search_path = public, pg_catalog")
             for function in "pg_sleep(numeric)", "pg_reload_conf()", "to_regrole(text)":
                 sql(
-                    f"CREATE FUNCTION public.{function} RETURNS int LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END'"
+                    f"CREATE FUNCTION public.{function} RETURNS int LANGUAGE plpgsql AS 'BEGIN RAISE "
+                    "division_by_zero; END'"
                 )
             for _, text in calls:
                 sql(text)

@@ -53,7 +53,8 @@ class Addresses(unittest.TestCase):
         run(
             "bash",
             "-c",
-            f"cd {self.dir}/node2; token=t part=node2; . ./common.sh; state=.; request node spiffe://example.org/lapse/node/2",
+            f"cd {self.dir}/node2; token=t part=node2; . ./common.sh; state=.; "
+            "request node spiffe://example.org/lapse/node/2",
         )
         self.assertIn(
             "IP Address:2001:DB8:0:0:0:0:0:2",

@@ -1,8 +1,10 @@
 #!/usr/bin/python3
-"""Data and messages from releases 0.1 to 0.4 are rejected with an error that names the migration, and the data is not modified.
+"""Data and messages from releases 0.1 to 0.4 are rejected with an error that names the migration, and the data is not
+modified.
 
-release-0.4.tar.xz was written by the 0.4.0 binaries: the data directory of a one-node cluster with one grant (without its preallocated space and its
-audit key), a backup of that cluster, and the state directory of an agent. tests/unit/raft/test_peers.c covers peers."""
+release-0.4.tar.xz was written by the 0.4.0 binaries: the data directory of a one-node cluster with one grant (without
+its preallocated space and its audit key), a backup of that cluster, and the state directory of an agent.
+tests/unit/raft/test_peers.c covers peers."""
 
 import pathlib
 import tarfile

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse probe` against a web server. It must report each planted fault in its first round, and must raise no false alarm."""
+"""Tests `lapse probe` against a web server. It must report each planted fault in its first round, and must raise no
+false alarm."""
 
 import http.server
 import json
@@ -65,7 +66,8 @@ class LyingPoint(WebPoint):
 
 
 class SlowPoint(WebPoint):
-    """Simulates two servers at one address. After the grant ends, one denies access, and the other allows it after the prober's timeout."""
+    """Simulates two servers at one address. After the grant ends, one denies access, and the other allows it after the
+    prober's timeout."""
 
     n_after_end = 0
 
@@ -78,7 +80,8 @@ class SlowPoint(WebPoint):
 
 
 class BusyPoint(LyingPoint):
-    """Simulates an application that rejects the prober although Lapse allowed the request. nginx forwards that response like any page."""
+    """Simulates an application that rejects the prober although Lapse allowed the request. nginx forwards that response
+    like any page."""
 
     def answer(self):
         return super().answer() if self.grants or not self.seen_grants else (403, "ALLOWS")

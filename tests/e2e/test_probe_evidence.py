@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""`lapse probe` reports only what it has observed: a route is closed after an explicit rejection, and a violation lasts until the target closes."""
+"""`lapse probe` reports only what it has observed: a route is closed after an explicit rejection, and a violation lasts
+until the target closes."""
 
 import http.server
 import os
@@ -16,7 +17,8 @@ ENFORCED = 1
 
 
 class CachingPoint(WebPoint):
-    """Allows a fixed number of requests after the cluster has confirmed the revocation. They take longer than the prober's minimum observation."""
+    """Allows a fixed number of requests after the cluster has confirmed the revocation. They take longer than the
+    prober's minimum observation."""
 
     n_stale, is_confirmed = 100, False
 

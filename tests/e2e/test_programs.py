@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests programs that hold connections, using the Python and Node proxies in docs/examples/.
 
-When access ends, the agent notifies the program on its stream. The program closes the connection and confirms, and the revocation waits for
-that. If a program does not respond, its connections are treated as still open."""
+When access ends, the agent notifies the program on its stream. The program closes the connection and confirms, and the
+revocation waits for that. If a program does not respond, its connections are treated as still open."""
 
 import signal
 import socket
@@ -206,9 +206,8 @@ class Python(Programs, unittest.TestCase):
     def test_a_connection_whose_client_has_disconnected_is_closed_at_the_target(self):
         grant, client = self.open_connection()
         client.settimeout(1)
-        with self.assertRaises(
-            TimeoutError
-        ):  # Fill the buffers in both directions, so that the target's side stays open.
+        # Fill the buffers in both directions, so that the target's side stays open.
+        with self.assertRaises(TimeoutError):
             while True:
                 client.sendall(bytes(65536))
         client.close()

@@ -89,7 +89,10 @@ class DatabaseProxy(unittest.TestCase):
     @classmethod
     def admits(cls, route, bound_address):
         """Returns whether a token that is bound to an address works on a route."""
-        target = f"host=127.0.0.1 port={cls.ports[route]} user=read dbname=orders sslmode=verify-ca sslrootcert={cluster.pki.dir}/ca.pem"
+        target = (
+            f"host=127.0.0.1 port={cls.ports[route]} user=read dbname=orders sslmode=verify-ca "
+            f"sslrootcert={cluster.pki.dir}/ca.pem"
+        )
         return (
             run(
                 "psql",
@@ -165,7 +168,8 @@ class LoginPort(unittest.TestCase):
 
     def test_a_flood_through_the_load_balancer_evicts_only_its_own_connections(self):
         def survives_flood():
-            """Returns whether a legitimate connection stays open during a flood. On a busy machine, the idle timeout may close it instead."""
+            """Returns whether a legitimate connection stays open during a flood. On a busy machine, the idle timeout
+            may close it instead."""
             with contextlib.ExitStack() as stack:
                 honest, *flood = (
                     stack.enter_context(

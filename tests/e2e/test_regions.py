@@ -52,7 +52,8 @@ class Relay:
 
 
 class Regions(Cluster):
-    """Nodes with a one-way latency of `way_ms` between them. The default election timeout is ten round trips, as the manual recommends."""
+    """Nodes with a one-way latency of `way_ms` between them. The default election timeout is ten round trips, as the
+    manual recommends."""
 
     def __init__(self, way_ms, election_timeout_ms=None, nodes=3):
         super().__init__(nodes, settings={"raft-election-timeout-ms": election_timeout_ms or max(150, 20 * way_ms)})

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests SIGHUP. Reloadable settings change, settings that require a restart are logged, and an invalid file changes nothing."""
+"""Tests SIGHUP. Reloadable settings change, settings that require a restart are logged, and an invalid file changes
+nothing."""
 import signal
 import unittest
 

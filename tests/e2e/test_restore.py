@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests G10 with real processes. A cluster is restored in a new epoch from a backup or from one surviving node, and no revoked grant returns."""
+"""Tests G10 with real processes. A cluster is restored in a new epoch from a backup or from one surviving node, and no
+revoked grant returns."""
 
 import re
 import shlex
@@ -28,7 +29,8 @@ class Restore(unittest.TestCase):
         cluster.nodes = [node]
 
     def inspect_and_open(self, cluster, node, grant, state="REVOKED", since=()):
-        """Asserts that the closed cluster serves only operators. Then opens it, and asserts that it serves all users without the ended grant."""
+        """Asserts that the closed cluster serves only operators. Then opens it, and asserts that it serves all users
+        without the ended grant."""
         self.refused(
             cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read"
         )

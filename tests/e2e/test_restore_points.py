@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests enforcement points across a restore. They deny all access until the recovery key has signed the restore, and then resume automatically."""
+"""Tests enforcement points across a restore. They deny all access until the recovery key has signed the restore, and
+then resume automatically."""
 
 import json
 import signal

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse run`. The grant ends when the program exits, and the program is terminated when the grant ends, whichever process is killed first."""
+"""Tests `lapse run`. The grant ends when the program exits, and the program is terminated when the grant ends,
+whichever process is killed first."""
 
 import os
 import pathlib
@@ -152,8 +153,10 @@ class Run(unittest.TestCase):
     def test_waiting_prints_the_possible_approvers(self):
         policy = self.dir / "steps.yaml"
         policy.write_text(
-            'policy: steps\nrules:\n  - name: two\n    requesters: ["*"]\n    resources: ["*"]\n    approval:\n      steps:\n'
-            '        - {count: 1, approvers: ["user:oncall"]}\n        - {count: 1, approvers: ["user:lead-*", "user:operator"]}\n'
+            'policy: steps\nrules:\n  - name: two\n    requesters: ["*"]\n    resources: ["*"]\n    approval:\n'
+            "      steps:\n"
+            '        - {count: 1, approvers: ["user:oncall"]}\n'
+            '        - {count: 1, approvers: ["user:lead-*", "user:operator"]}\n'
         )
         self.cluster.lapse("operator", "cluster", "roles", "set", "user:lead-1", "approver")
         self.cluster.lapse("operator", "policy", "apply", policy)
@@ -182,9 +185,8 @@ class Run(unittest.TestCase):
     def test_the_program_ends_at_the_deadline(self):
         run, _ = self.approved(WAITS, duration="1s")
         self.assertIn("has ended", run.communicate()[0])
-        self.assertFalse(
-            (self.dir / "pid").exists() and runs(self.pid())
-        )  # On a busy machine, the program may not have started.
+        # On a busy machine, the program may not have started.
+        self.assertFalse((self.dir / "pid").exists() and runs(self.pid()))
 
     def test_a_killed_run_leaves_neither_a_process_nor_access(self):
         for sig, kills_supervisor in (

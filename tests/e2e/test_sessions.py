@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse sessions` with real guards: listing sessions with their users, enforcement points and grants, and terminating one session."""
+"""Tests `lapse sessions` with real guards: listing sessions with their users, enforcement points and grants, and
+terminating one session."""
 
 import concurrent.futures
 import itertools
@@ -41,7 +42,8 @@ class Sessions(unittest.TestCase):
         return [json.loads(line) for line in self.lapse(user, "sessions", *flags, "--output", "json").splitlines()]
 
     def begin(self, probe, grant, description="psql"):
-        """Starts a session and waits until it is listed. Returns its ID in `lapse sessions` and its number at the probe."""
+        """Starts a session and waits until it is listed. Returns its ID in `lapse sessions` and its number at the
+        probe."""
         before = set(self.lapse("operator", "sessions", "--output", "id").split())
         eventually("the guard has the grant", lambda: probe.check(grant)["permit"])
         number = probe.session(grant, description)

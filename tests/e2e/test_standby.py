@@ -92,7 +92,8 @@ class Points(Case):
         )
         self.assertEqual(awaited.verdict(), "NO_GRANT")
         self.assertGreaterEqual(total(others, "lapse_failover_hints_total"), 1)
-        # No revocation has waited for the second point, so it is still connected to the frozen node, and still decides from its cache.
+        # No revocation has waited for the second point, so it is still connected to the frozen node, and still decides
+        # from its cache.
         self.assertEqual(total(others, "lapse_point_streams"), 1)
         self.assertNotEqual(unaffected.verdict("web/a"), "STALE")
 

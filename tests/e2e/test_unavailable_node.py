@@ -10,7 +10,8 @@ from harness import DOMAIN, Cluster, eventually, generated, grpc, message, messa
 
 Cluster.timing = {}  # These tests exercise elections.
 
-# A call that hangs uses this whole timeout. A call that is rejected at once uses far less than half, even on a busy machine.
+# A call that hangs uses this whole timeout. A call that is rejected at once uses far less than half, even on a busy
+# machine.
 CALL_TIMEOUT_S = 120
 
 

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""Tests a rolling upgrade and a rollback under load. The next release has one more command, event and field (tests/next/next_release.c).
+"""Tests a rolling upgrade and a rollback under load. The next release has one more command, event and field
+(tests/next/next_release.c).
 
-Until the feature level is raised, no node writes data that the old release cannot read, and any node can be rolled back. Afterwards, a node of
-the old release exits with an error."""
+Until the feature level is raised, no node writes data that the old release cannot read, and any node can be rolled
+back. Afterwards, a node of the old release exits with an error."""
 
 import signal
 import threading
@@ -142,8 +143,8 @@ class Upgrade(unittest.TestCase):
         eventually("the preferred node leads", lambda: cluster.leader() is best)
 
     def raise_level(self, probe, grant):
-        """An enforcement point of the old release blocks the upgrade. If the operator overrides that with --skip-point, the point denies all
-        access."""
+        """An enforcement point of the old release blocks the upgrade. If the operator overrides that with --skip-point,
+        the point denies all access."""
         cluster = self.cluster
         self.assertIn("point old-1", cluster.lapse("operator", "cluster", "upgrade", code=5).stdout)
         self.assertEqual(self.levels(), [self.level] * 3)
@@ -152,7 +153,8 @@ class Upgrade(unittest.TestCase):
         eventually("the old point denies access", lambda: not probe.check(grant)["permit"])
 
     def read_with_old_programs(self, seen):
-        """A watcher and an auditor of the old release do not know the new event. They must still receive it, and the audit log must verify."""
+        """A watcher and an auditor of the old release do not know the new event. They must still receive it, and the
+        audit log must verify."""
         cluster, export, keys = self.cluster, self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
         noted = next(
             message.event for message in seen if message.WhichOneof("kind") == "event" and message.event.type == NOTED
@@ -163,7 +165,8 @@ class Upgrade(unittest.TestCase):
         cluster.lapse("auditor", "audit", "verify", export, "--keys", keys)
 
     def check_unseen_node_blocks_upgrade(self, down):
-        """A node that has been down since before the others started blocks the upgrade, because it may run the old release."""
+        """A node that has been down since before the others started blocks the upgrade, because it may run the old
+        release."""
         down.kill()
         others = [node for node in self.cluster.nodes if node is not down]
         for node in others:
@@ -177,7 +180,8 @@ class Upgrade(unittest.TestCase):
         self.cluster.wait_ready()
 
     def check_old_release_exits(self, stopped):
-        """An old node with the new level in its log exits with a code that prevents a restart by systemd. Its error requests an upgrade."""
+        """An old node with the new level in its log exits with a code that prevents a restart by systemd. Its error
+        requests an upgrade."""
         cluster = self.cluster
         self.assertEqual(stopped.kill(signal.SIGTERM), 0)
         stopped.program = LAPSED

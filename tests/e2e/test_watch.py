@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests G7 with real processes: a watch resumes, moves between nodes or receives a resync, and never has an unreported gap."""
+"""Tests G7 with real processes: a watch resumes, moves between nodes or receives a resync, and never has an unreported
+gap."""
 
 import contextlib
 import itertools
@@ -18,7 +19,8 @@ STREAM_TIMEOUT_S = 60
 
 
 def read_events(stream, until_revision, seen):
-    """Appends (revision, grant id, type) of each event to `seen`, until an event or a progress message reaches `until_revision`."""
+    """Appends (revision, grant id, type) of each event to `seen`, until an event or a progress message reaches
+    `until_revision`."""
     for item in stream:
         kind = item.WhichOneof("kind")
         if kind == "event":
@@ -241,9 +243,8 @@ class Watch(unittest.TestCase):
                 next(open_watch(cluster, "auditor"))
         cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)
         streams[0].cancel()
-        cluster.grants(
-            "auditor", "List", timeout=STREAM_TIMEOUT_S
-        )  # When this call returns, the node has received the cancellation.
+        # When this call returns, the node has received the cancellation.
+        cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)
         self.assertTrue(next(open_watch(cluster, "auditor")).HasField("created"))
 
     def test_a_requester_watches_only_their_own_grants_and_a_user_without_a_role_is_denied(self):
@@ -300,7 +301,8 @@ class NodeFailures(unittest.TestCase):
             node.process.send_signal(signal.SIGHUP)
 
     def start_command(self, node):
-        """Starts `lapse watch` with all endpoints, repeatedly until it chooses `node`. Returns a function that parses its output."""
+        """Starts `lapse watch` with all endpoints, repeatedly until it chooses `node`. Returns a function that parses
+        its output."""
         path = self.cluster.dir / "watch.jsonl"
 
         def read():
@@ -369,7 +371,8 @@ class NodeFailures(unittest.TestCase):
         for other in others:
             other.pause()
             self.addCleanup(other.resume)
-        # A hint made the command switch nodes early, so wait until the paused node has been out of date for longer than LAG_MS.
+        # A hint made the command switch nodes early, so wait until the paused node has been out of date for longer than
+        # LAG_MS.
         time.sleep(LAG_MS / 1000 + 0.2)
         node.resume()
         with refused(self, grpc.StatusCode.UNAVAILABLE, "another node"):

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse why`, which collects the denials of nodes, agents and guards from all nodes. Denials survive a restart, and a flood occupies one
-row."""
+"""Tests `lapse why`, which collects the denials of nodes, agents and guards from all nodes. Denials survive a restart,
+and a flood occupies one row."""
 
 import json
 import signal
@@ -125,7 +125,8 @@ class Why(unittest.TestCase):
         port = free_ports(1)[0]
         config = self.cluster.dir / "agent.conf"
         config.write_text(
-            f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
+            f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca}\n"
             f"[point]\nid = agent-1\nscope = db/*\n[http]\nlisten = 127.0.0.1:{port}\n"
         )
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config).start()

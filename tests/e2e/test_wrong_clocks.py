@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests G3 after all machines have rebooted with wrong clocks. Access is denied while the time is unverified, and cluster time is then corrected."""
+"""Tests G3 after all machines have rebooted with wrong clocks. Access is denied while the time is unverified, and
+cluster time is then corrected."""
 import os
 import time
 import unittest
@@ -30,7 +31,8 @@ class Machines(Cluster):
             ]
 
     def reboot(self, wrong):
-        """Restarts all nodes at once with the clock offset `wrong`. Deleting a node's `clock` file simulates a reboot."""
+        """Restarts all nodes at once with the clock offset `wrong`. Deleting a node's `clock` file simulates a
+        reboot."""
         for node in self.nodes:
             node.kill()
             (node.dir / "clock").unlink(missing_ok=True)

@@ -1,6 +1,7 @@
 """A hostile client that sends raw HTTP/2 frames over TLS, with a valid certificate or without one.
 
-The module also measures the damage: NormalUser keeps writing and records latencies, and memory_kib reads a node's memory use."""
+The module also measures the damage: NormalUser keeps writing and records latencies, and memory_kib reads a node's
+memory use."""
 
 import os
 import pathlib

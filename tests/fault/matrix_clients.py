@@ -32,9 +32,11 @@ def empty_cache():
 class Client:
     """For each fault, the test pins the client to the node that will fail, and then calls these methods:
 
-    prepare(fault)   creates what this client needs for the fault while the cluster is healthy is_using(fault)  returns whether the client is
-    ready for the fault; a long-running client must prove that it uses the node check(fault)     runs during the fault, unpins the client,
-    asserts its behaviour, and returns the outcome in a few words
+    prepare(fault)   creates what this client needs for the fault while the cluster is healthy
+    is_using(fault)  returns whether the client is ready for the fault; a long-running client must prove that it uses
+                     the node
+    check(fault)     runs during the fault, unpins the client, asserts its behaviour, and returns the outcome in a few
+                     words
     """
 
     needs_lookup = False  # The client has no cached address, so it cannot connect without a DNS query.
@@ -162,7 +164,8 @@ class IsolatedCommand(Client):
 
 
 class Login(Client):
-    """A user has only ever logged in at the node that fails, and runs `lapse login` with the address of that node again."""
+    """A user has only ever logged in at the node that fails, and runs `lapse login` with the address of that node
+    again."""
 
     name = "login"
     needs_lookup = True
@@ -295,7 +298,8 @@ class WebConsole(Subscriber):
 
 
 class EnforcementPoint(Client):
-    """Has two sessions when the fault begins. One must survive all faults. The other is revoked, and then opened again under a new grant."""
+    """Has two sessions when the fault begins. One must survive all faults. The other is revoked, and then opened again
+    under a new grant."""
 
     def __init__(self, deployment, name, point):
         super().__init__(deployment, point.place)
@@ -318,8 +322,8 @@ class EnforcementPoint(Client):
             self.connect(fault, self.access)
 
     def is_using(self, fault):
-        """Returns whether the point is connected only to the node that will fail. It has then confirmed the revocation of Fault.revoke_marker
-        through that node."""
+        """Returns whether the point is connected only to the node that will fail. It has then confirmed the revocation
+        of Fault.revoke_marker through that node."""
         return self.machine.connected_nodes() == [fault.node]
 
     def check(self, fault):
@@ -337,7 +341,8 @@ class EnforcementPoint(Client):
 
 
 class Probe(Client):
-    """`lapse probe` connects again for each test. It starts during the fault, and must complete a test without a false alarm."""
+    """`lapse probe` connects again for each test. It starts during the fault, and must complete a test without a false
+    alarm."""
 
     name = "probe"
 
@@ -363,7 +368,8 @@ class Probe(Client):
             self.prober.start()
 
     def has_passed(self):
-        """Waits for the result of the first test, and stops the probe. Returns False if the result is unknown, and fails on an alarm."""
+        """Waits for the result of the first test, and stops the probe. Returns False if the result is unknown, and
+        fails on an alarm."""
 
         def results():
             return [
@@ -387,7 +393,8 @@ class Probe(Client):
 
 
 class Scim(Client):
-    """An identity provider disables a user. Its connection to the failed node must report an error, and the retry at another node must revoke the grant."""
+    """An identity provider disables a user. Its connection to the failed node must report an error, and the retry at
+    another node must revoke the grant."""
 
     name = "SCIM"
     FROZEN_TIMEOUT_S = 2
@@ -463,7 +470,8 @@ class Scim(Client):
 
 
 class Webhook(Client):
-    """The leader is waiting for the receiver's response when the fault begins. That delivery fails, and must be repeated."""
+    """The leader is waiting for the receiver's response when the fault begins. That delivery fails, and must be
+    repeated."""
 
     name = "webhook delivery"
     needs_lookup = True
@@ -493,7 +501,8 @@ class Webhook(Client):
         self.grant = fault.grant()
 
     def is_using(self, fault):
-        """Returns whether a delivery is waiting for the receiver. Only the leader delivers, so a follower has no delivery of its own."""
+        """Returns whether a delivery is waiting for the receiver. Only the leader delivers, so a follower has no
+        delivery of its own."""
         return f"/{fault.node.id}" in self.blocked_paths if fault.is_leader else bool(self.blocked_paths)
 
     def check(self, fault):

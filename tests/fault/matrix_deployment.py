@@ -1,7 +1,8 @@
-"""The system under test of test_matrix.py: the deployment of the chaos tests, with host names, logins, SCIM and a webhook.
+"""The system under test of test_matrix.py: the deployment of the chaos tests, with host names, logins, SCIM and a
+webhook.
 
-Every client runs on its own Machine, a network namespace. The test determines which node a client uses by removing the routes to the other nodes.
-"""
+Every client runs on its own Machine, a network namespace. The test determines which node a client uses by removing the
+routes to the other nodes. """
 
 import http.server
 import os
@@ -66,7 +67,8 @@ class NamedCluster(ScimCluster):
         self.start_receiver()
 
     def start_receiver(self):
-        """Starts the receiver of the webhook. Each node posts to its own path, which identifies the sender of a delivery."""
+        """Starts the receiver of the webhook. Each node posts to its own path, which identifies the sender of a
+        delivery."""
         self.pki.issue("receiver", "workload/receiver", [RECEIVER_NAME])
         certificate, key, ca = self.pki.files("receiver")
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -77,7 +79,8 @@ class NamedCluster(ScimCluster):
         server.handle_error = lambda *_: None  # A killed node resets its connection.
         for node in self.nodes:
             (self.dir / f"webhooks{node.id}.conf").write_text(
-                f"[tickets]\nurl = https://{RECEIVER_NAME}:{server.server_port}/{node.id}\nca-file = {ca}\nevents = REVOKED\ntimeout = 60s\n"
+                f"[tickets]\nurl = https://{RECEIVER_NAME}:{server.server_port}/{node.id}\nca-file = {ca}\n"
+                "events = REVOKED\ntimeout = 60s\n"
             )
 
     def channel(self, user, node):
@@ -90,7 +93,8 @@ class NamedCluster(ScimCluster):
 
 
 class MatrixDeployment(Deployment):
-    # An enforcement point leaves a frozen or partitioned node after two thirds of its lease. The last third is the margin for a busy machine.
+    # An enforcement point leaves a frozen or partitioned node after two thirds of its lease. The last third is the
+    # margin for a busy machine.
     lease_ms = 18000
     agent_names = ("web",)
 
@@ -124,7 +128,8 @@ class MatrixDeployment(Deployment):
             )
 
     def serve_issuer(self, place):
-        """Makes the OpenID provider reachable on the loopback interface of a namespace, because Lapse accepts plain HTTP only there."""
+        """Makes the OpenID provider reachable on the loopback interface of a namespace, because Lapse accepts plain
+        HTTP only there."""
         with place.entered():
             server = http.server.ThreadingHTTPServer(
                 self.issuer.server.server_address, self.issuer.server.RequestHandlerClass
@@ -164,13 +169,15 @@ class Machine:
         return [node for node in self.nodes if node.address in peers]
 
     def count_connection_attempts(self):
-        """Returns the number of TCP connections that were initiated in this namespace. The kernel does not count an attempt without a route."""
+        """Returns the number of TCP connections that were initiated in this namespace. The kernel does not count an
+        attempt without a route."""
         lines = pathlib.Path(f"/proc/{self.place.holder.pid}/net/snmp").read_text().splitlines()
         names, values = (line.split() for line in lines if line.startswith("Tcp:"))
         return int(values[names.index("ActiveOpens")])
 
     def unpin_after_attempt(self, start):
-        """Calls `start`, waits until the program that it starts has tried the pinned node, and restores the routes. Returns the result of `start`."""
+        """Calls `start`, waits until the program that it starts has tried the pinned node, and restores the routes.
+        Returns the result of `start`."""
         attempts = self.count_connection_attempts()
         result = start()
         eventually("the client tries the failed node", lambda: self.count_connection_attempts() > attempts)

@@ -1,8 +1,9 @@
-"""A private network for a test. Each node and each enforcement point runs in its own network namespace, with one address on a bridge.
-Traffic between any two can be cut in either direction. The network is invisible from outside, and is removed when the test exits.
+"""A private network for a test. Each node and each enforcement point runs in its own network namespace, with one
+address on a bridge. Traffic between any two can be cut in either direction. The network is invisible from outside, and
+is removed when the test exits.
 
-A cut is silent, like a real network failure: packets go to a link-layer address that no host has. The sender gets no error, and connections
-stay open."""
+A cut is silent, like a real network failure: packets go to a link-layer address that no host has. The sender gets no
+error, and connections stay open."""
 
 import contextlib
 import ctypes

@@ -2,10 +2,11 @@
 
     slow_dns.enter()                      # before unittest.main(), instead of or in addition to network.enter()
     with slow_dns.NameServer({"lapse1.example.org": ["127.0.1.1"]}) as dns:
-        dns.delay_s = 5                   # every lookup now succeeds after 5 s, as when the first of two servers is down
+        dns.delay_s = 5                   # every lookup now succeeds after 5 s, as when the first of two servers is
+                                          down
 
-The test runs in private mount and network namespaces, so neither the server nor its /etc/resolv.conf is visible outside. For processes in a
-network.Host, pass address=network.BRIDGE after the Network has been created.
+The test runs in private mount and network namespaces, so neither the server nor its /etc/resolv.conf is visible
+outside. For processes in a network.Host, pass address=network.BRIDGE after the Network has been created.
 """
 
 import collections

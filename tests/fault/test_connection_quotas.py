@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests connection quotas with hundreds of idle connections from users without a role, users with a role, and clients without a
-certificate. Operators, enforcement points and the other nodes must still be able to connect."""
+"""Tests connection quotas with hundreds of idle connections from users without a role, users with a role, and clients
+without a certificate. Operators, enforcement points and the other nodes must still be able to connect."""
 
 import select
 import socket
@@ -61,7 +61,8 @@ class ConnectionQuotas(unittest.TestCase):
         began = time.monotonic()
         eventually("all connections are closed", lambda: not any(is_open(raw) for raw in raws))
         print(
-            f"{len(raws)} idle connections without a role: other clients connected within {took:.2f} s, all were gone {time.monotonic() - began:.0f} s later"
+            f"{len(raws)} idle connections without a role: other clients connected within {took:.2f} s, "
+            f"all were gone {time.monotonic() - began:.0f} s later"
         )
         for raw in raws:
             raw.close()
@@ -81,7 +82,7 @@ class ConnectionQuotas(unittest.TestCase):
         node = self.cluster.leader()
         set_roles = lambda roles: self.cluster.call(
             "operator", "Cluster", "SetRoles", binding={"member": principal("guest1"), "roles": roles}
-        )  # noqa: E731
+        )
         set_roles(["requester"])
         raw = Raw(self.cluster, "guest1", node)
         time.sleep(12)

@@ -27,8 +27,8 @@ TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
 
 
 def make_far():
-    """Forwards each packet that is sent to FAR to HERE, after WAY_S and with FAR as its source. Swapping the two addresses keeps all
-    checksums valid."""
+    """Forwards each packet that is sent to FAR to HERE, after WAY_S and with FAR as its source. Swapping the two
+    addresses keeps all checksums valid."""
     tun, packets = os.open("/dev/net/tun", os.O_RDWR), SimpleQueue()
     fcntl.ioctl(tun, TUNSETIFF, struct.pack("16sH22x", b"far", IFF_TUN_NO_PI))
     network.ip("address", "add", f"{HERE}/24", "dev", "far")
@@ -71,7 +71,8 @@ class Distances(WithProbes):
             ]
             for _ in range(8)
         ]
-        # Allow one exception: a process that is descheduled while it connects may find the connection to the distant node already open, and use it.
+        # Allow one exception: a process that is descheduled while it connects may find the connection to the distant
+        # node already open, and use it.
         self.assertGreaterEqual(answered.count(str(near.id)), 7, answered)
 
         near, points = self.cluster.nodes[2], []

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Nodes, enforcement points and commands while DNS is slow or silent, with the C library's own resolver (docs/operations/dns.md)."""
+"""Nodes, enforcement points and commands while DNS is slow or silent, with the C library's own resolver
+(docs/operations/dns.md)."""
 
 import http.server
 import json
@@ -81,9 +82,12 @@ class Members(unittest.TestCase):
         http_port, metrics_port = free_ports(2)
         config = self.cluster.dir / "agent.conf"
         config.write_text(
-            f"[cluster]\nendpoints = {self.cluster.endpoints}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
-            f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{http_port}\nproxy = nginx\n"
-            f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[map all]\nsubject = user:${{header:X-Forwarded-User}}\nresource = web/all\naction = read\n"
+            f"[cluster]\nendpoints = {self.cluster.endpoints}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca}\n"
+            f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n[http]\n"
+            f"listen = 127.0.0.1:{http_port}\nproxy = nginx\n"
+            f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[map all]\nsubject = user:${{header:X-Forwarded-User}}\n"
+            "resource = web/all\naction = read\n"
         )
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config)
         self.addCleanup(agent.stop, signal.SIGKILL)
@@ -205,7 +209,8 @@ class OtherServers(unittest.TestCase):
         )
         receiver = HttpServer(self, certificate, key)
         config.write_text(
-            f"[chat]\nurl = https://{SERVER}:{receiver.server_port}/\nca-file = {certificate}\ntimeout = 2s\nevents = APPROVED\n"
+            f"[chat]\nurl = https://{SERVER}:{receiver.server_port}/\nca-file = {certificate}\ntimeout = 2s\n"
+            "events = APPROVED\n"
         )
         cluster.settings["webhooks-file"] = config
         self.dns.delay_s = SLOW_S

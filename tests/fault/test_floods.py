@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests attacks by clients: floods, header bombs, and slow or silent peers.
 
-Each attack must be stopped, while a normal user keeps working and the leader stays the same. Each attacker has a certificate and a role, as
-with stolen credentials, or stops before it would need them."""
+Each attack must be stopped, while a normal user keeps working and the leader stays the same. Each attacker has a
+certificate and a role, as with stolen credentials, or stops before it would need them."""
 
 import socket
 import struct
@@ -15,7 +15,8 @@ from harness import generated, load_tests, rounds, short_run_has  # noqa: F401
 
 FLOOD = 20000
 BATCH = 200
-# A request with the largest fields, in bytes: 16 labels (key 63, value 255), 16 actions (32), the resource (256) and the justification (1024).
+# A request with the largest fields, in bytes: 16 labels (key 63, value 255), 16 actions (32), the resource (256) and
+# the justification (1024).
 LARGEST = dict(
     actions=[f"a{i:02}".ljust(32, "x") for i in range(16)],
     resource="max/" + "r" * 252,
@@ -184,7 +185,8 @@ class Floods(unittest.TestCase):
             grown = (h.memory_kib(self.node) - before) // 1024
         self.assertEqual(normal.terms, normal.terms_after, "a leader must not be deposed by readers")
         print(
-            f"silent readers: {grown} MiB more, p99 of normal calls {normal.p99_ms():.1f} ms, longest {1000 * max(normal.times):.1f} ms"
+            f"silent readers: {grown} MiB more, p99 of normal calls {normal.p99_ms():.1f} ms, "
+            f"longest {1000 * max(normal.times):.1f} ms"
         )
         # The limit allows 128 MiB of pages and 1024 watches of 128 KiB. A sanitizer needs additional memory.
         self.assertLess(grown, 600 if not h.is_sanitized() else 1800)
@@ -249,7 +251,8 @@ class Floods(unittest.TestCase):
 
 @short_run_has("test_a_flood_closes_only_its_own_connection")
 class FloodsOnCoreThread(Floods):
-    """Repeats the tests with edge_threads 0, where the attackers' frames and the cluster's heartbeats share a thread."""
+    """Repeats the tests with edge_threads 0, where the attackers' frames and the cluster's heartbeats share a
+    thread."""
 
     edges = "0"
 

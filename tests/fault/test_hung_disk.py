@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests a leader whose disk hangs: writes neither complete nor fail, as with a lost path to network storage or a failing SSD."""
+"""Tests a leader whose disk hangs: writes neither complete nor fail, as with a lost path to network storage or a
+failing SSD."""
 
 import os
 import pathlib
@@ -57,8 +58,8 @@ class HungDisk(unittest.TestCase):
             cluster.assert_one_history()
 
     def test_a_new_leader_that_waits_for_its_disk_still_has_cluster_time(self):
-        """A new leader has no cluster time of its own until its first entry is committed. Until then, logins, tokens and responses use its
-        previous estimate."""
+        """A new leader has no cluster time of its own until its first entry is committed. Until then, logins, tokens
+        and responses use its previous estimate."""
         with self.cluster(settings={"raft-election-timeout-ms": 2000}) as cluster:
             written_ms = cluster.grants("operator", "Get", grant_id=cluster.request_active().id).time_ms
             old, others = cluster.leader(), cluster.followers()

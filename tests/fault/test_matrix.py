@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""The failure matrix: every kind of client against a leader or a follower that is killed, frozen or partitioned, and against slow DNS.
+"""The failure matrix: every kind of client against a leader or a follower that is killed, frozen or partitioned, and
+against slow DNS.
 
-All clients start once. Before each fault, they are forced onto the node that will fail. During the fault, each client must continue or report an
-error within TIMEOUT_S. docs/internals/testing.md describes the cells.
+All clients start once. Before each fault, they are forced onto the node that will fail. During the fault, each client
+must continue or report an error within TIMEOUT_S. docs/internals/testing.md describes the cells.
 
 Usage: test_matrix.py [FAULT...]    for example "frozen leader"; the default is all faults
 """
@@ -22,7 +23,8 @@ from harness import eventually, grpc, messages  # noqa: E402
 from matrix_clients import in_background, start_clients  # noqa: E402
 from matrix_deployment import MatrixDeployment  # noqa: E402
 
-# The time after which a client counts as hung. The slowest cell takes about 22 s by design, because the SCIM port waits 20 s for a quorum.
+# The time after which a client counts as hung. The slowest cell takes about 22 s by design, because the SCIM port waits
+# 20 s for a quorum.
 TIMEOUT_S = 90
 # The duration of a lookup when the first of two DNS servers is down.
 DNS_DELAY_S = 5
@@ -42,7 +44,8 @@ class Fault:
         self.healthy = next(node for node in self.cluster.nodes if node is not self.node)
 
     def ensure_role(self):
-        """Returns whether the node has the role that the fault is named for. If an election has changed the role, transfers the leadership."""
+        """Returns whether the node has the role that the fault is named for. If an election has changed the role,
+        transfers the leadership."""
         leader = self.cluster.leader()
         if (leader is self.node) == self.is_leader:
             return True
@@ -80,7 +83,8 @@ class Fault:
         return barrier.enforced
 
     def revoke_marker(self):
-        """Revokes a grant that concerns every client. A pinned client that receives this revocation is working through the chosen node."""
+        """Revokes a grant that concerns every client. A pinned client that receives this revocation is working through
+        the chosen node."""
         self.marker = self.grant(resource="*", actions=["mark"])
         assert self.revoke(self.marker) == len(self.deployment.points)
 
@@ -172,7 +176,8 @@ def run_column(clients, fault):
             outcomes[client] = cell.result(0)
         except Exception:
             print(
-                f"FAILED: {client.name}, {fault.name} (node {fault.node.id})\n{traceback.format_exc() if cell.done() else f'no result within {TIMEOUT_S} s'}"
+                f"FAILED: {client.name}, {fault.name} (node {fault.node.id})\n"
+                f"{traceback.format_exc() if cell.done() else f'no result within {TIMEOUT_S} s'}"
             )
     return outcomes
 
@@ -193,7 +198,8 @@ def print_logs(deployment):
 
 
 def run_matrix(deployment, faults):
-    """Returns whether all cells passed. Stops after a fault with a failed cell, because the state of that client is unknown."""
+    """Returns whether all cells passed. Stops after a fault with a failed cell, because the state of that client is
+    unknown."""
     clients, columns = start_clients(deployment), {}
     for number, fault in enumerate(faults):
         fault.choose_node(deployment, number)

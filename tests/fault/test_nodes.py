@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests node failures under load: kills during snapshots, SIGTERM, and exhaustion of disk space, memory and file descriptors."""
+"""Tests node failures under load: kills during snapshots, SIGTERM, and exhaustion of disk space, memory and file
+descriptors."""
 
 import errno
 import os
@@ -104,9 +105,8 @@ class Snapshots(unittest.TestCase):
                         eventually("a snapshot", lambda: cluster.status(cluster.leader()).snapshot_index > index)
                     print(f"{time.monotonic():.1f} round {round_} {len(load.acknowledged)} acknowledged", flush=True)
                     behind.start()
-                    time.sleep(
-                        random.random() * 0.3
-                    )  # Kill the node while it starts or while it receives the snapshot.
+                    # Kill the node while it starts or while it receives the snapshot.
+                    time.sleep(random.random() * 0.3)
                     if round_ == 0:
                         behind.kill()
                         behind.start()
@@ -137,8 +137,8 @@ class Snapshots(unittest.TestCase):
 
 class Signals(unittest.TestCase):
     def test_SIGTERM_under_load_ends_with_0_and_loses_nothing_and_SIGHUP_changes_nothing(self):
-        # Use a longer election timeout, because an overloaded machine may delay a node by several hundred milliseconds. Only a slow reload may then
-        # cause an election.
+        # Use a longer election timeout, because an overloaded machine may delay a node by several hundred milliseconds.
+        # Only a slow reload may then cause an election.
         with Cluster(settings={"raft-election-timeout-ms": 1500}) as cluster:
             with Load(cluster) as load:
                 term = cluster.status(cluster.nodes[0]).term
@@ -366,7 +366,8 @@ class MemoryShort(unittest.TestCase):
     MIB = 128
 
     def limit_memory(self):
-        """Limits a node's memory with a command prefix that runs it in its own cgroup, or with a setting if cgroups cannot be created."""
+        """Limits a node's memory with a command prefix that runs it in its own cgroup, or with a setting if cgroups
+        cannot be created."""
         group = pathlib.Path(f"/sys/fs/cgroup/memory/lapse-{os.getpid()}")
         try:
             group.mkdir()
@@ -419,8 +420,8 @@ class MemoryShort(unittest.TestCase):
                 return refused[0]
 
     def is_accepted(self, cluster, user):
-        """Sends a request and returns whether it was accepted. It may be rejected because memory is short for all users, but never because of the
-        grants of `user`."""
+        """Sends a request and returns whether it was accepted. It may be rejected because memory is short for all
+        users, but never because of the grants of `user`."""
         try:
             cluster.stub(user, "Grants").Request(self.request(user, lambda n: "x" * n), timeout=10)
             return True
@@ -435,7 +436,8 @@ class MemoryShort(unittest.TestCase):
             self.assertIn(f"node 3 is running low on memory (it may use {self.MIB} MiB)", self.fill(cluster))
             self.assertTrue(all(node.is_ready() for node in cluster.nodes))
             eventually(
-                "other users can request access (on a busy machine, dev1 exceeds its share until the node frees the memory)",
+                "other users can request access (on a busy machine, dev1 exceeds its share until the node "
+                "frees the memory)",
                 lambda: self.is_accepted(cluster, "dev2"),
             )
             cluster.grants("operator", "Revoke", grant_id=keep.id, reason="access always ends")

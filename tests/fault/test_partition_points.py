@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests G5 and G6 under one-way and two-way partitions: between an enforcement point and the nodes, and between a node and the other nodes.
-Each real guard and node runs in its own network namespace."""
+"""Tests G5 and G6 under one-way and two-way partitions: between an enforcement point and the nodes, and between a node
+and the other nodes. Each real guard and node runs in its own network namespace."""
 
 import pathlib
 import sys
@@ -15,7 +15,8 @@ from probe import SECOND, WithProbes, figures, watch  # noqa: E402
 
 Cluster.timing = {}  # Use the default timing, because these tests cover elections.
 LEASE_MS = 2000
-# A partitioned node may keep renewing leases until its own lease expires. That lease rests on evidence up to 100 ms old (docs/design/leases.md).
+# A partitioned node may keep renewing leases until its own lease expires. That lease rests on evidence up to 100 ms old
+# (docs/design/leases.md).
 NODE_LEASE_MS, EVIDENCE_MS = 500, 100
 DIRECTIONS = {"both ways": {}, "outgoing only": {"back": False}, "incoming only": {"there": False}}
 
@@ -64,13 +65,13 @@ class Partition(WithProbes):
         return last_ns
 
     def age(self):
-        """Waits until the leader is no longer new. A new leader waits longer for leases to expire, which would hide a regular wait that is too
-        short."""
+        """Waits until the leader is no longer new. A new leader waits longer for leases to expire, which would hide a
+        regular wait that is too short."""
         time.sleep((LEASE_MS + NODE_LEASE_MS + EVIDENCE_MS) * 1.1 / 1000)
 
     def run_cut(self, probes, lonely, other, some, others, choose_node, most_ms, **directions):
-        """Cuts the network, revokes a grant and checks the result. Returns the duration of the revocation and the time of the isolated
-        guard's last permit."""
+        """Cuts the network, revokes a grant and checks the result. Returns the duration of the revocation and the time
+        of the isolated guard's last permit."""
         self.age()
         grant = self.grant(probes)
         cut_ns = self.network.cut(some, others, **directions)

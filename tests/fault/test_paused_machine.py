@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests G5 when a hypervisor pauses a virtual machine: its clocks stop, and packets sent to it are lost.
 
-The machine is a network namespace whose process is stopped and whose clocks come from faketime. The CPU's counter keeps running, as under
-KVM."""
+The machine is a network namespace whose process is stopped and whose clocks come from faketime. The CPU's counter keeps
+running, as under KVM."""
 
 import pathlib
 import platform

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests attacks by enforcement points that have a valid certificate and role.
 
-An attacker can delay a revocation by at most its own lease, and cannot affect other clients. An enforcer with a limited scope must learn
-nothing about resources outside that scope."""
+An attacker can delay a revocation by at most its own lease, and cannot affect other clients. An enforcer with a limited
+scope must learn nothing about resources outside that scope."""
 
 import contextlib
 import multiprocessing
@@ -58,14 +58,15 @@ def silent_streams(raw, n):
 
 
 def report_forever(cluster, node, grant, connection, points, registered):
-    """Opens streams and reports session starts on each in turn, once the event `registered` is set. It never reads, and reconnects when it
-    is disconnected."""
+    """Opens streams and reports session starts on each in turn, once the event `registered` is set. It never reads, and
+    reconnects when it is disconnected."""
     began = messages("enforcement").SessionStarted
     while True:
         with contextlib.suppress(OSError):
             raw = Raw(cluster, "proxy1", node, entries=[(h.INITIAL_WINDOW_SIZE, 0)], small_buffers=True)
             streams = [raw.open(SUBSCRIBE, registration(f"deaf-{connection}-{i}"), end=False) for i in range(points)]
-            # The node closes the stream of a point that reports before it is registered, and a point that never reads does not notice.
+            # The node closes the stream of a point that reports before it is registered, and a point that never reads
+            # does not notice.
             registered.wait()
             time.sleep(1)  # Allows for the registrations after a reconnect.
             while all(
@@ -81,7 +82,8 @@ def report_forever(cluster, node, grant, connection, points, registered):
 
 @contextlib.contextmanager
 def reporters(cluster, node, grant, connections, points):
-    """Runs the reporters in a separate process. They report with a low priority, because they represent other machines."""
+    """Runs the reporters in a separate process. They report with a low priority, because they represent other
+    machines."""
     registered = multiprocessing.Event()
     child = os.fork()
     if child == 0:
@@ -145,8 +147,8 @@ class Points(unittest.TestCase):
     edges = None
 
     def tearDown(self):
-        """Waits until the leases of this test's points have expired, using a barrier over all resources, so that they do not affect the
-        next test."""
+        """Waits until the leases of this test's points have expired, using a barrier over all resources, so that they
+        do not affect the next test."""
         for resource in ("normal/last", "db/last", "web/last"):
             self.revoke(self.cluster.request_active(resource=resource))
         eventually("all points have been ended", lambda: self.node.metric("lapse_points") == 0)
@@ -212,13 +214,14 @@ class Points(unittest.TestCase):
                 with self.subTest(name):
                     first, user = first if isinstance(first, tuple) else (first, "proxy1")
                     error = self.outcome(user, [first])
+                    # The point has seen a revision that the cluster lacks.
                     allowed = (
                         grpc.StatusCode.INVALID_ARGUMENT,
                         grpc.StatusCode.OUT_OF_RANGE,
                         grpc.StatusCode.PERMISSION_DENIED,
                         grpc.StatusCode.FAILED_PRECONDITION,
                         grpc.StatusCode.DATA_LOSS,
-                    )  # The point has seen a revision that the cluster lacks.
+                    )
                     self.assertIn(error.code(), allowed, error.details())
             for name, later in {
                 "a second registration": registration("y"),
@@ -493,7 +496,8 @@ class Points(unittest.TestCase):
             )
         self.assert_others_unaffected(
             normal,
-            f"{registrations} registrations under one id: revocations took {slowest:.2f} s at most, that of theirs {took:.2f} s",
+            f"{registrations} registrations under one id: revocations took {slowest:.2f} s at most, "
+            f"that of theirs {took:.2f} s",
         )
 
     def test_a_point_that_never_confirms_delays_each_revocation_by_at_most_its_lease(self):
@@ -533,7 +537,8 @@ class Points(unittest.TestCase):
         eventually("all revocations are measured", lambda: len(times) == n)
         self.assert_others_unaffected(
             normal,
-            f"{n} revocations beside a mute point with a lease of 1 s: {max(times):.2f} s at most, {sorted(times)[n // 2]:.2f} s in the middle",
+            f"{n} revocations beside a mute point with a lease of 1 s: {max(times):.2f} s at most, "
+            f"{sorted(times)[n // 2]:.2f} s in the middle",
         )
         self.assertLess(max(times), 10 if not h.is_sanitized() else 30)
 
@@ -570,9 +575,7 @@ class Points(unittest.TestCase):
     def test_a_scoped_enforcer_sees_nothing_outside_its_scope(self):
         mine, theirs = [self.cluster.request_active(resource=resource) for resource in ("web/shop", "db/secret")]
         wide = self.cluster.request_active(resource="web/*")
-        call = lambda service, method, **fields: self.cluster.call(
-            "webproxy", service, method, timeout=30, **fields
-        )  # noqa: E731
+        call = lambda service, method, **fields: self.cluster.call("webproxy", service, method, timeout=30, **fields)
         denied, missing = grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.NOT_FOUND
         watch = self.cluster.watch("webproxy", self.node, progress_ms=100)
         next(watch)
@@ -636,7 +639,8 @@ class Points(unittest.TestCase):
     # --- reports
 
     def hand_over(self, leader):
-        """Transfers leadership. On a busy machine, the transfer may exceed the election timeout and return ABORTED. Callers then retry."""
+        """Transfers leadership. On a busy machine, the transfer may exceed the election timeout and return ABORTED.
+        Callers then retry."""
 
         def ask():
             if self.cluster.leader().id != leader.id:
@@ -658,9 +662,8 @@ class Points(unittest.TestCase):
             take = reporter.take
 
             def taking(message):
-                if message.write_result.request_id.startswith(
-                    "use-"
-                ):  # Ignore the write result of the exposure report.
+                # Ignore the write result of the exposure report.
+                if message.write_result.request_id.startswith("use-"):
                     results[message.write_result.request_id] = message.write_result
                 take(message)
 
@@ -707,7 +710,8 @@ class Points(unittest.TestCase):
 
 @short_run_has("test_message_floods_end_their_stream_or_are_throttled")
 class PointsOnCoreThread(Points):
-    """Repeats the tests with edge_threads 0, where the attackers' messages and the cluster's heartbeats share a thread."""
+    """Repeats the tests with edge_threads 0, where the attackers' messages and the cluster's heartbeats share a
+    thread."""
 
     edges = "0"
 

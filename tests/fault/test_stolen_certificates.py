@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests attackers that use the peer protocol with a stolen node certificate: that of a machine that was never added, of a removed node, or
-of a member."""
+"""Tests attackers that use the peer protocol with a stolen node certificate: that of a machine that was never added, of
+a removed node, or of a member."""
 
 import importlib
 import pathlib
@@ -50,7 +50,8 @@ def claims(*members):
 
 
 class Link:
-    """A connection to `node` that impersonates node `thief`. `like` is the Hello of a member whose disk the attacker has also read."""
+    """A connection to `node` that impersonates node `thief`. `like` is the Hello of a member whose disk the attacker
+    has also read."""
 
     def __init__(self, cluster, thief, node, like=None):
         certificate, key, authorities = cluster.pki.files(f"node{thief}")
@@ -111,8 +112,8 @@ class StolenCertificates(unittest.TestCase):
         cluster.assert_one_history()
 
     def speak(self, cluster, thief):
-        """Impersonates a new member that leads the current or the next term. Sends an operator's command, malformed bytes, and a time ten
-        days ahead."""
+        """Impersonates a new member that leads the current or the next term. Sends an operator's command, malformed
+        bytes, and a time ten days ahead."""
         ahead_us = int((time.time() + 864_000) * 1e6)
         for node in cluster.nodes:
             for later in (0, 1):

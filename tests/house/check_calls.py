@@ -18,7 +18,8 @@ import sys
 from check_includes import ARCHITECTURE, Rules, readme_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# client/ and bench/ are not checked, because their tables of commands and of systems refer to directories that come later in the layering order.
+# client/ and bench/ are not checked, because their tables of commands and of systems refer to directories that come
+# later in the layering order.
 DIRECTORIES = "base", "net", "proto", "store", "raft", "node"
 CYCLE_MAX = 5
 
@@ -38,7 +39,8 @@ def find_sources(build):
 
 
 def find_references(build, sources):
-    """Returns (source file, symbol, defining source files) for each reference to a function or variable in `sources`."""
+    """Returns (source file, symbol, defining source files) for each reference to a function or variable in
+    `sources`."""
     missing = [output for output in sources if not (build / output).exists()]
     if missing:
         sys.exit(
@@ -102,7 +104,8 @@ def main():
     if errors:
         sys.exit("\n".join(errors) + "\nMove the shared function to a lower layer, or its caller to a higher one.")
     print(
-        f"{len(references)} references follow the layering; the largest cycle in store/ has {max(map(len, cycles), default=0)} files"
+        f"{len(references)} references follow the layering; "
+        f"the largest cycle in store/ has {max(map(len, cycles), default=0)} files"
     )
 
 

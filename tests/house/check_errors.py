@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Checks that docs/reference/errors.md lists every error code, exit code, denial reason, and logged warning or error, and no obsolete
-log message. Also checks that every denial reason has an explanation in proto/grant/reasons.c."""
+"""Checks that docs/reference/errors.md lists every error code, exit code, denial reason, and logged warning or error,
+and no obsolete log message. Also checks that every denial reason has an explanation in proto/grant/reasons.c."""
 
 import pathlib
 import re
@@ -39,7 +39,10 @@ def find_log_messages():
         yield from (join_literals(found) for pattern in LOGGED for found in pattern.findall(code))
         for first in re.findall(r"\blog_(?:warn|error)\(\s*([^\s\",)]+)", code):
             if first not in GIVEN:
-                yield f"({path.relative_to(ROOT)} logs {first}: add the source of that message to {pathlib.Path(__file__).name})"
+                yield (
+                    f"({path.relative_to(ROOT)} logs {first}: add the source of that message to "
+                    f"{pathlib.Path(__file__).name})"
+                )
 
 
 def find_codes():

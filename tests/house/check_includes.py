@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Usage: check_includes.py [ROOT]
 
-Checks every #include against the dependency tables in docs/ARCHITECTURE.md and in the README.md of each top-level directory.
-Also checks that the tables list exactly the directories that contain C files, and that docs/ARCHITECTURE.md stays short."""
+Checks every #include against the dependency tables in docs/ARCHITECTURE.md and in the README.md of each top-level
+directory. Also checks that the tables list exactly the directories that contain C files, and that docs/ARCHITECTURE.md
+stays short."""
 
 import pathlib
 import re
@@ -10,15 +11,17 @@ import sys
 
 ARCHITECTURE = "docs/ARCHITECTURE.md"
 ARCHITECTURE_LINES_MAX = 200
+# The C files of these directories are generated, and may exist only in the build directory.
 GENERATED_DIRECTORIES = {
     "proto",
     "proto/lapse/v1",
-}  # The C files of these directories are generated, and may exist only in the build directory.
+}
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.M)
 
 
 def read_table(path, first_title, is_required=True):
-    """Returns the rows of the table whose first column is `first_title`. Each cell is the list of its names in backticks."""
+    """Returns the rows of the table whose first column is `first_title`. Each cell is the list of its names in
+    backticks."""
     table = re.search(rf"^\| {re.escape(first_title)} \|.*\n.*\n((?:\|.*\n?)+)", path.read_text(encoding="utf-8"), re.M)
     if not table and is_required:
         sys.exit(f'{path} has no table whose first column is "{first_title}"')
@@ -72,7 +75,8 @@ class Rules:
 
 
 def check_order(rules):
-    """Yields an error for each row that refers to a later row. If every row refers only to earlier rows, the dependencies have no cycle."""
+    """Yields an error for each row that refers to a later row. If every row refers only to earlier rows, the
+    dependencies have no cycle."""
     for rows in rules.top_directories, rules.directories:
         seen = set()
         for name, allowed in rows.items():
@@ -113,7 +117,10 @@ def check_sources(rules):
 def check_length(root):
     count = len((root / ARCHITECTURE).read_text(encoding="utf-8").splitlines())
     if count > ARCHITECTURE_LINES_MAX:
-        yield f"{ARCHITECTURE} has {count} lines, and the limit is {ARCHITECTURE_LINES_MAX}; move details to a README.md or to docs/design/"
+        yield (
+            f"{ARCHITECTURE} has {count} lines, and the limit is {ARCHITECTURE_LINES_MAX}; "
+            "move details to a README.md or to docs/design/"
+        )
 
 
 def main():

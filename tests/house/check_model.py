@@ -21,7 +21,8 @@ def run(folder, *command):
 
 
 def build(folder):
-    """Builds one verifier for all searches, because compiling is slower than searching. The variable LEFT_OUT selects the omitted rule."""
+    """Builds one verifier for all searches, because compiling is slower than searching. The variable LEFT_OUT selects
+    the omitted rule."""
     run(folder, "spin", "-a", MODEL)
     code = pathlib.Path(folder, "pan.c").read_text(encoding="utf-8")
     changed = re.sub(r"now\.left_out = 0;", 'now.left_out = atoi(getenv("LEFT_OUT"));', code)

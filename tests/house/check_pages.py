@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Checks the console's pages, which have no build step. client/console/pages must be complete, load no external resources,
-contain the unmodified Preact release, and escape the same hidden characters as base/text.c."""
+"""Checks the console's pages, which have no build step. client/console/pages must be complete, load no external
+resources, contain the unmodified Preact release, and escape the same hidden characters as base/text.c."""
 
 import hashlib
 import json
@@ -12,7 +12,8 @@ import sys
 ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
 PAGES = ROOT / "client/console/pages"
-# preact.js is an exact copy of preact/standalone.module.js from htm 3.1.1. See docs/design/tooling.md#pages-without-a-build-step.
+# preact.js is an exact copy of preact/standalone.module.js from htm 3.1.1. See
+# docs/design/tooling.md#pages-without-a-build-step.
 PREACT = "72284e8e9079c87817145df1110f74e8a2aa040b2fc384922e18dfcb46fc1fd7"
 # Parse all modules in one process, because starting Node.js takes longer than parsing them.
 PARSE = """for (const [name, text] of Object.entries(JSON.parse(require('fs').readFileSync(0, 'utf8'))))

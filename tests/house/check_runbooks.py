@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Usage: check_runbooks.py SOURCE_ROOT
 
-Checks that runbook steps fail safely. During an incident, a command may print nothing, and an awaited condition may never hold.
-A step must then stop with an error message. The check replaces the programs of each step with ones that succeed without output."""
+Checks that runbook steps fail safely. During an incident, a command may print nothing, and an awaited condition may
+never hold. A step must then stop with an error message. The check replaces the programs of each step with ones that
+succeed without output."""
 
 import os
 import pathlib

@@ -20,7 +20,8 @@ RETIRED = {
     r"crowds?": "reconnect burst",
     r"patience": "timeout, backoff",
     r"wait(s|ed|ing)?( \w+){0,2} out": "wait until its lease expires",
-    r"(lets?|letting|gets?|got)( \w+)? in(?=[.,;:]| (by|any|again|there|before|without|at|until|and|while|now))": "admit, allow",
+    r"(lets?|letting|gets?|got)( \w+)? in"
+    r"(?=[.,;:]| (by|any|again|there|before|without|at|until|and|while|now))": "admit, allow",
     r"(goes|go|going|went) on(?= *[.,;:(]| (after|until|at|under|with|while|\w+ing))": "continue",
     r"(its|their|whose|\w+'s) word(?! (is|of|for|order|list))": "report, confirmation",
     r"(for|so) so long|so (long|many|much) (it|the|a|as are)": "the name of the quantity: maximum, timeout",

@@ -1,9 +1,10 @@
 #!/usr/bin/python3
 """Prints the `lapse` commands that are suggested in messages, help, the console, alerts and the prose of documents.
-tests/unit/client/test_cli_words.c passes each one to the parser. With the argument "lapsed", prints the commands of that program.
+tests/unit/client/test_cli_words.c passes each one to the parser. With the argument "lapsed", prints the commands of
+that program.
 
-Each line contains the file, a kind and the command's words, separated by tabs. "?" is a value that the program or the reader fills in.
-The kinds are:
+Each line contains the file, a kind and the command's words, separated by tabs. "?" is a value that the program or the
+reader fills in. The kinds are:
   whole   after a colon: the reader will paste the command, so it must be complete
   part    in backticks, quotes or parentheses: the command may be incomplete, but its words must be valid
   prose   elsewhere: the sentence may continue after the command, and "lapse" may be a verb"""
@@ -15,11 +16,13 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROGRAM = sys.argv[1] if len(sys.argv) > 1 else "lapse"
 STRING = r'"(?:[^"\\\n]|\\.)*"'
-# Comments and character literals are matched only to skip them. A string continues across macros; those other than PRI* count as values.
+# Comments and character literals are matched only to skip them. A string continues across macros; those other than PRI*
+# count as values.
 C_PARTS = re.compile(rf"/\*.*?\*/|'(?:[^'\\]|\\.)'|({STRING}(?:[\s\\]*(?:[A-Z][A-Za-z0-9_]*[\s\\]*)?{STRING})*)", re.S)
 # A command ends at the end of the string, the line, the quotation or the clause.
 COMMAND = re.compile(
-    rf"""(: +|[`("]|^ *|\$ |(?<= )){PROGRAM} ((?=[a-z]|--)(?:'[^'\n]*'|(?<=\s)"[^"\n]*"|(?![.,:?](?:\s|$))[^`()";\n|<>&#\\])*)""",
+    rf"""(: +|[`("]|^ *|\$ |(?<= )){PROGRAM} ((?=[a-z]|--)(?:'[^'\n]*'|(?<=\s)"[^"\n]*"|(?![.,:?](?:\s|$))[^`()"""
+    r"""";\n|<>&#\\])*)""",
     re.M,
 )
 MACRO = re.compile(rf"^#define (\w+) ({STRING})$", re.M)
@@ -49,9 +52,8 @@ def find_strings():
         encoding="utf-8"
     )
     for path in [ROOT / "README.md", *sorted(set(ROOT.glob("docs/**/*.md")) - set(ROOT.glob("docs/design/*.md")))]:
-        yield path, "\n".join(
-            re.findall(r"`lapsed? [^`\n]*`", path.read_text(encoding="utf-8"))
-        )  # other tests run their blocks
+        # Other tests run the code blocks of the documents.
+        yield path, "\n".join(re.findall(r"`lapsed? [^`\n]*`", path.read_text(encoding="utf-8")))
 
 
 for source, content in find_strings():

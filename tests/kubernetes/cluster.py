@@ -3,8 +3,8 @@
     isolate()            Restarts the calling script in new network, mount, PID and cgroup namespaces.
     Kubernetes(images)   Starts etcd, the control plane, containerd, a kubelet and dnsmasq in those namespaces.
 
-The namespaces exist only while the script runs, so the kernel terminates every process and removes every mount when the script
-exits. There is no kube-proxy, so only headless Services work."""
+The namespaces exist only while the script runs, so the kernel terminates every process and removes every mount when the
+script exits. There is no kube-proxy, so only headless Services work."""
 
 import contextlib
 import json
@@ -120,12 +120,17 @@ def _mount_cgroups():
 
 
 def isolate():
-    """Returns a temporary directory inside the namespaces. Outside of them, runs the script again, cleans up and exits."""
+    """Returns a temporary directory inside the namespaces. Outside of them, runs the script again, cleans up and
+    exits."""
     if "LAPSE_KUBERNETES_DIR" in os.environ:
         return pathlib.Path(os.environ["LAPSE_KUBERNETES_DIR"])
     directory, cgroups = tempfile.mkdtemp(prefix="lapse-kubernetes-"), list(_create_cgroups())
-    # The shell is the first process, because that process must reap orphans. It enters the cgroups before it creates their namespace.
-    script = 'for cgroup in $CGROUPS; do echo 0 >"$cgroup/cgroup.procs"; done; exec unshare --cgroup bash -c \'"$@"; exit\' - "$@"'
+    # The shell is the first process, because that process must reap orphans. It enters the cgroups before it creates
+    # their namespace.
+    script = (
+        'for cgroup in $CGROUPS; do echo 0 >"$cgroup/cgroup.procs"; done; exec unshare --cgroup bash -c \'"$@"; '
+        'exit\' - "$@"'
+    )
     child = subprocess.Popen(
         [
             "unshare",
@@ -316,7 +321,8 @@ class Kubernetes:
                 "clusterDomain": "cluster.local",
                 "clusterDNS": [GATEWAY],
                 "syncFrequency": "10s",
-                # The kubelet does not own this machine, so it must neither manage its resources nor react to a shortage of them.
+                # The kubelet does not own this machine, so it must neither manage its resources nor react to a shortage
+                # of them.
                 "cgroupsPerQOS": False,
                 "enforceNodeAllocatable": [],
                 "evictionHard": {"memory.available": "0%"},
@@ -375,7 +381,8 @@ class Kubernetes:
             time.sleep(1)
 
     def log_lines(self):
-        """Returns the output of all present and past containers, ordered by time. Each line starts with the time and the pod."""
+        """Returns the output of all present and past containers, ordered by time. Each line starts with the time and
+        the pod."""
         return sorted(
             f"{line[:23]} {log.name.split('_')[0]} {line.split(' ', 3)[-1]}"
             for log in pathlib.Path("/var/log/retained").iterdir()
@@ -383,7 +390,8 @@ class Kubernetes:
         )
 
     def create_volumes(self, count):
-        """Creates local PersistentVolumes of the storage class "local". Unlike hostPath volumes, they are subject to fsGroup."""
+        """Creates local PersistentVolumes of the storage class "local". Unlike hostPath volumes, they are subject to
+        fsGroup."""
         items = [
             {
                 "apiVersion": "storage.k8s.io/v1",

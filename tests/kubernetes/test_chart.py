@@ -176,8 +176,9 @@ def revoke(grant):
 
 
 class Load:
-    """Writes and checks continuously while its `with` block runs. On exit, asserts that every acknowledged write is in the cluster and in the
-    sidecar, and that every check had the correct result. A write may fail, and its outcome is then unknown."""
+    """Writes and checks continuously while its `with` block runs. On exit, asserts that every acknowledged write is in
+    the cluster and in the sidecar, and that every check had the correct result. A write may fail, and its outcome is
+    then unknown."""
 
     possible_states = {}  # The states that each grant of any Load may have, by ID.
 
@@ -244,7 +245,8 @@ class Load:
         for thread in self.threads:
             thread.join()
         print(
-            f"{self.writes} writes, {self.failed_writes} failed writes, {self.checks} checks, {len(self.errors)} errors ... ",
+            f"{self.writes} writes, {self.failed_writes} failed writes, {self.checks} checks, "
+            f"{len(self.errors)} errors ... ",
             end="",
             flush=True,
         )
@@ -255,7 +257,8 @@ class Load:
 
     @classmethod
     def find_lost_writes(cls):
-        """Returns the grants whose state at some node contradicts an acknowledged write, mapped to that state. A missing grant has None."""
+        """Returns the grants whose state at some node contradicts an acknowledged write, mapped to that state. A
+        missing grant has None."""
         lost = {}
         for pod in PODS:
             listed = lapse("operator", "list", "--output=json", f"--endpoints={host(pod)}:7400").stdout

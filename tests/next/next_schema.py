@@ -3,7 +3,8 @@
 
 Usage: next_schema.py PROTO_ROOT PROTOC DESCRIPTORS.binpb MODEL.ini COMMANDS.ini
 
-The schemas have one more command type and one more event type, each with a new field. proto/codecs.py generates the codecs from them."""
+The schemas have one more command type and one more event type, each with a new field. proto/codecs.py generates the
+codecs from them."""
 
 import pathlib
 import shutil

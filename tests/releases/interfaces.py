@@ -1,4 +1,5 @@
-"""Describes the protobuf schema and the ABI of liblapse, and compares them with those of a release. Additions are compatible."""
+"""Describes the protobuf schema and the ABI of liblapse, and compares them with those of a release. Additions are
+compatible."""
 
 import pathlib
 import shutil
@@ -47,14 +48,16 @@ def list_definitions(schema):
         add_types(file.package, file.message_type, file.enum_type)
         for service in file.service:
             for method in service.method:
-                found[
-                    f"{file.package}.{service.name}.{method.name}"
-                ] = f"({'stream ' * method.client_streaming}{method.input_type}) returns ({'stream ' * method.server_streaming}{method.output_type})"
+                found[f"{file.package}.{service.name}.{method.name}"] = (
+                    f"({'stream ' * method.client_streaming}{method.input_type}) returns "
+                    f"({'stream ' * method.server_streaming}{method.output_type})"
+                )
     return found
 
 
 def find_schema_breaks(released, current):
-    """Returns one sentence for each definition of the FileDescriptorSet `released` that `current` has removed or changed."""
+    """Returns one sentence for each definition of the FileDescriptorSet `released` that `current` has removed or
+    changed."""
     now = list_definitions(current)
     return [
         f"{name} was {was}, and is now {now.get(name, 'missing')}"
@@ -64,7 +67,8 @@ def find_schema_breaks(released, current):
 
 
 def write_abi(path):
-    """Writes the exported functions of liblapse and the public types that they use. The file has no paths or line numbers."""
+    """Writes the exported functions of liblapse and the public types that they use. The file has no paths or line
+    numbers."""
     with tempfile.TemporaryDirectory() as installed:
         for header in HEADERS:
             shutil.copy(header, installed)

@@ -1,7 +1,9 @@
 #!/usr/bin/python3
-"""Records the formats of the version in build/ (or $LAPSE_BUILD) as tests/releases/VERSION/, and replaces an existing recording of that version.
+"""Records the formats of the version in build/ (or $LAPSE_BUILD) as tests/releases/VERSION/, and replaces an existing
+recording of that version.
 
-Run it once for each release, on Debian 12 (x86-64), after scripts/build. README.md in this directory describes the files."""
+Run it once for each release, on Debian 12 (x86-64), after scripts/build. README.md in this directory describes the
+files."""
 
 import argparse
 import json
@@ -18,7 +20,8 @@ from recording import HERE, PEER_ADDRESSES, RecordedCluster, is_allowed
 
 from harness import BUILD, LAPSED, eventually, free_ports, run
 
-# Twenty minutes after the generated commands (T0 in tests/unit/store/store_fixture.h). Their short deadlines have passed, so the state is stable.
+# Twenty minutes after the generated commands (T0 in tests/unit/store/store_fixture.h). Their short deadlines have
+# passed, so the state is stable.
 START_S = 1767225600 + 20 * 60
 SUBJECT = "user:requester1"
 POLICY = """
@@ -87,8 +90,8 @@ def add_live_state(cluster):
 def write_archive(path, directory, names):
     def anonymize(member):
         member.uid, member.gid, member.uname, member.gname, member.mtime = 0, 0, "", "", 0
-        # The node generates a new signing key. It reads the file `clock` only until the machine reboots, and would then advance the cluster's
-        # time by the age of the recording.
+        # The node generates a new signing key. It reads the file `clock` only until the machine reboots, and would then
+        # advance the cluster's time by the age of the recording.
         return None if member.name in ("node1/audit.key", "node1/clock") else member
 
     with tarfile.open(path, "w:xz", format=tarfile.USTAR_FORMAT) as archive:
@@ -150,17 +153,15 @@ def record_api(release, expected):
             cluster.lapse("ops", *query.split())
         agent, port = cluster.start_agent(endpoint)
         grant = request_access(cluster, "recorded/on-wire")
-        revision = (
-            int(expected["status"]["revision"]) + 4
-        )  # The agent has registered, and the grant was requested, approved and activated.
+        # The agent has registered, and the grant was requested, approved and activated.
+        revision = int(expected["status"]["revision"]) + 4
         eventually("the agent allows access", lambda: is_allowed(port, "recorded/on-wire"))
         # The agent reports the use from a timer. If that write overlapped a call, the replayed revisions could differ.
         eventually("the use is recorded", lambda: cluster.node.metric("lapse_revision") > revision)
         cluster.lapse("ops", "check", SUBJECT, "recorded/on-wire", "read")
         cluster.lapse("oncall", "lock", "subject", SUBJECT, "--reason", "recording", "--yes", code=2)
-        cluster.lapse(
-            "ops", "revoke", grant, "--reason", "recording", code=None
-        )  # A generated exposure may match, which causes code 7.
+        # A generated exposure may match, which causes code 7.
+        cluster.lapse("ops", "revoke", grant, "--reason", "recording", code=None)
         cluster.lapse("ops", "check", SUBJECT, "recorded/on-wire", "read", code=2)
         cluster.lapse("requester1", "get", grant)
         cluster.lapse(
@@ -171,7 +172,8 @@ def record_api(release, expected):
 
 
 def record_peer(release, expected, snapshot):
-    """Returns the frames with which the leader brings a new node up to date, and the state that the new node reaches."""
+    """Returns the frames with which the leader brings a new node up to date, and the state that the new node
+    reaches."""
     with RecordedCluster(expected["time_s"]) as cluster:
         cluster.unpack(release, snapshot=False)
         if snapshot:
@@ -179,9 +181,8 @@ def record_peer(release, expected, snapshot):
         else:
             cluster.start_node()
         (status,) = cluster.query("cluster", "status")
-        cluster_id = status["cluster"] + (
-            f".{int(status['epoch']):x}" if snapshot else ""
-        )  # A restore appends the epoch.
+        # A restore appends the epoch.
+        cluster_id = status["cluster"] + (f".{int(status['epoch']):x}" if snapshot else "")
         follower = cluster.start_follower(cluster_id)
         relays = {
             node.id: wire.Relay(

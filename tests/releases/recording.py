@@ -1,4 +1,5 @@
-"""The layout of a release's recordings, and the node on which record.py writes them and test_recordings.py checks them."""
+"""The layout of a release's recordings, and the node on which record.py writes them and test_recordings.py checks
+them."""
 
 import contextlib
 import json
@@ -19,7 +20,8 @@ from proxies import Process, fetch
 
 HERE = pathlib.Path(__file__).resolve().parent
 RELEASES = sorted(path for path in HERE.glob("[0-9]*") if path.is_dir())
-# The peer addresses are part of the recorded Raft configuration, so they cannot be chosen for each run. The nodes listen on other ports.
+# The peer addresses are part of the recorded Raft configuration, so they cannot be chosen for each run. The nodes
+# listen on other ports.
 PEER_ADDRESSES = {1: ("127.0.0.1", 19401), 2: ("127.0.0.1", 19402)}
 USERS = {"ops": "user/ops", "requester1": "user/requester1", "oncall": "user/oncall", "proxy1": "workload/proxy1"}
 SETTINGS = {**LONG_LEASES, "raft-segment-bytes": "4MiB", "raft-disk-reserve-bytes": 0, "audit-reserve-bytes": 0}
@@ -49,7 +51,8 @@ def read_steps(path):
 
 
 class RecordedCluster(Cluster):
-    """Node 1 with new certificates and without data. Within the `with` block, the clocks of all programs start at `time_s` (Unix time).
+    """Node 1 with new certificates and without data. Within the `with` block, the clocks of all programs start at
+    `time_s` (Unix time).
 
     The simulated clock makes the results independent of the current date, on which all recorded grants have expired."""
 
@@ -81,7 +84,8 @@ class RecordedCluster(Cluster):
         super().__exit__(*details)
 
     def unpack(self, release, snapshot=True):
-        """Extracts the release's files into the cluster's directory. Without `snapshot`, the node must apply its whole log."""
+        """Extracts the release's files into the cluster's directory. Without `snapshot`, the node must apply its whole
+        log."""
         with tarfile.open(release / "files.tar.xz") as archive:
             for member in archive:
                 path = self.dir / member.name
@@ -126,7 +130,8 @@ class RecordedCluster(Cluster):
         return follower
 
     def start_agent(self, endpoint):
-        """Starts an agent on the state directory `agent`, and waits until it is ready. Returns its process and its HTTP port."""
+        """Starts an agent on the state directory `agent`, and waits until it is ready. Returns its process and its HTTP
+        port."""
         (certificate, key, ca), (port,), config = self.pki.files("proxy1"), free_ports(1), self.dir / "agent.conf"
         config.write_text(
             AGENT_CONFIG.format(

@@ -85,7 +85,8 @@ class Interfaces(unittest.TestCase):
                 report = interfaces.find_abi_breaks(released, current)
                 self.assertFalse(
                     report,
-                    f"The ABI differs from {release.name}. Undo the change, or increase soversion in client/meson.build.\n{report}",
+                    f"The ABI differs from {release.name}. Undo the change, or increase soversion in "
+                    f"client/meson.build.\n{report}",
                 )
 
 

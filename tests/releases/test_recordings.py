@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The current programs accept the files and the traffic of every recorded release. README.md in this directory describes the recordings."""
+"""The current programs accept the files and the traffic of every recorded release. README.md in this directory
+describes the recordings."""
 
 import collections
 import json
@@ -154,7 +155,8 @@ class Recordings:
                 self.assertEqual(call.trailers["grpc-status"], step["status"], f"{call.path}: {call.trailers}")
 
     def expect_response(self, call, recorded, ids, unmatched):
-        """Compares `recorded` with the call's next response of the same kind. `unmatched` keeps the responses of other kinds for later steps."""
+        """Compares `recorded` with the call's next response of the same kind. `unmatched` keeps the responses of other
+        kinds for later steps."""
 
         def kind_of(response):
             return response.keys() - {"epoch", "hash"} if call.path == SUBSCRIBE else set()

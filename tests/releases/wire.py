@@ -1,6 +1,7 @@
 """Records the traffic of real programs at a TLS-terminating relay, and replays it against a node.
 
-A recording is a list of JSON objects in the order in which the relay saw them. Messages are stored as they were sent, in base64."""
+A recording is a list of JSON objects in the order in which the relay saw them. Messages are stored as they were sent,
+in base64."""
 
 import base64
 import contextlib
@@ -34,7 +35,8 @@ def decode(text):
 
 
 def create_context(pki, name, alpn, protocol):
-    """Returns a context for mutual TLS as `name`. It ignores validity periods, because the certificates are issued under a simulated clock."""
+    """Returns a context for mutual TLS as `name`. It ignores validity periods, because the certificates are issued
+    under a simulated clock."""
     certificate, key, ca = pki.files(name)
     context = ssl.SSLContext(protocol)
     context.check_hostname, context.verify_mode = False, ssl.CERT_REQUIRED
@@ -52,7 +54,8 @@ def connect(pki, name, alpn, address):
 
 
 def split_frames(buffer, header_bytes):
-    """Removes the complete frames from a bytearray, and yields their payloads. A frame's header ends with the length in four big-endian bytes."""
+    """Removes the complete frames from a bytearray, and yields their payloads. A frame's header ends with the length in
+    four big-endian bytes."""
     while len(buffer) >= header_bytes and len(buffer) >= (
         end := header_bytes + int.from_bytes(buffer[header_bytes - 4 : header_bytes], "big")
     ):
@@ -62,7 +65,8 @@ def split_frames(buffer, header_bytes):
 
 
 class Listener:
-    """Accepts TLS connections as `name`, and calls `serve(connection)` in a thread for each. If the address is in use, it waits for it."""
+    """Accepts TLS connections as `name`, and calls `serve(connection)` in a thread for each. If the address is in use,
+    it waits for it."""
 
     def __init__(self, pki, name, alpn, address, serve):
         def bind():
@@ -168,7 +172,8 @@ def record_calls(chunks):
 
 
 class Call:
-    """One gRPC call on its own connection, with raw messages. `trailers` is None until the node has completed the call."""
+    """One gRPC call on its own connection, with raw messages. `trailers` is None until the node has completed the
+    call."""
 
     def __init__(self, pki, caller, address, headers):
         self.socket, self.http = connect(pki, caller, "h2", address), h2.connection.H2Connection()

@@ -1,4 +1,5 @@
-"""Connects with valid credentials, renegotiates TLS with a self-signed copy of another certificate, and prints an HTTP response.
+"""Connects with valid credentials, renegotiates TLS with a self-signed copy of another certificate, and prints an HTTP
+response.
 
     renegotiate.py PORT CREDENTIALS-PREFIX CERTIFICATE
 

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Tests `lapse connect`, which connects psql and other clients to a database through a proxy while a grant is active.
 
-Most tests use a minimal test proxy, which terminates TLS and forwards every byte to a real PostgreSQL server. This shows what the client sends."""
+Most tests use a minimal test proxy, which terminates TLS and forwards every byte to a real PostgreSQL server. This
+shows what the client sends."""
 
 import contextlib
 import json
@@ -30,8 +31,8 @@ NOT_FOUND = 3
 
 
 class Proxy:
-    """Accepts any client with a valid certificate. `callers` lists the names in the certificates. `behind` is the number of connections that the
-    proxy rejects before it accepts one."""
+    """Accepts any client with a valid certificate. `callers` lists the names in the certificates. `behind` is the
+    number of connections that the proxy rejects before it accepts one."""
 
     def __init__(self, cluster, server, user="proxy1"):
         self.server, self.callers, self.behind = server, [], 0
@@ -134,7 +135,8 @@ class Connect(unittest.TestCase):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
         cls.server = cls.enterClassContext(postgres.Postgres())
         cls.server.sql(
-            "CREATE ROLE read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy"
+            "CREATE ROLE read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, "
+            "pg_read_all_stats TO lapse_proxy"
         )
         cls.server.sql(f'CREATE DATABASE "{RESOURCE}"')
         cls.proxy = Proxy(cls.cluster, cls.server)
@@ -211,9 +213,11 @@ class Connect(unittest.TestCase):
         certificate, key, ca_file = self.cluster.pki.files("proxy1")
         port, path = free_ports(1)[0], self.cluster.dir / "proxy.conf"
         path.write_text(
-            f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
+            f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca_file}\n"
             f"[point]\nid = real\n[proxy]\nlisten = 127.0.0.1:{port}\naddress = postgresql://127.0.0.1:{port}\n"
-            f"[database orders]\nresource = db/real\nserver = unix:{self.server.socket}\ndatabase = postgres\nrole.read = read\n"
+            f"[database orders]\nresource = db/real\nserver = unix:{self.server.socket}\ndatabase = postgres\n"
+            "role.read = read\n"
         )
         proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
@@ -230,7 +234,8 @@ class Connect(unittest.TestCase):
         self.assertIn("laptop lost", process.communicate()[1])
 
     def test_other_database_or_user_is_rejected_with_the_correct_command(self):
-        """A client is never connected to a database other than the one it names. Otherwise a cleanup meant for "staging" could run in production."""
+        """A client is never connected to a database other than the one it names. Otherwise a cleanup meant for
+        "staging" could run in production."""
         self.start_lapse_proxy()
         process, reported, grant = self.listening(resource="db/real")
         account = pwd.getpwuid(os.geteuid()).pw_name
@@ -324,7 +329,8 @@ class Connect(unittest.TestCase):
             self.assertEqual(terminal.process.wait(WAIT_TIMEOUT_S), 0)
 
     def listening(self, resource=RESOURCE):
-        """Starts `lapse connect --listen` under an existing grant. Returns the process, its JSON output and the grant ID."""
+        """Starts `lapse connect --listen` under an existing grant. Returns the process, its JSON output and the grant
+        ID."""
         grant = self.cluster.request_active(resource=resource, actions=["read"]).id
         process = self.start("--listen", "0", "--output", "json", asks=False, resource=resource)
         return process, json.loads(process.stdout.readline()), grant
@@ -385,9 +391,8 @@ class Connect(unittest.TestCase):
                 "SetCatalog",
                 catalog={"point": "stolen", "entries": entries, "connectable": True},
             )
-        self.assertEqual(
-            self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"]
-        )  # Shell completion uses this output.
+        # Shell completion uses this output.
+        self.assertEqual(self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"])
         self.assertIn("To connect, run: lapse connect web/shop ", self.cluster.said("dev1", "connect"))
 
     def test_missing_grant_and_missing_proxy_are_explained(self):

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests resource discovery with a real proxy and server: the steps of docs/guides/request-access.md up to a SELECT, the list that `lapse connect`
-prints, shell completion, and the rejection of requests for resources that do not exist."""
+"""Tests resource discovery with a real proxy and server: the steps of docs/guides/request-access.md up to a SELECT, the
+list that `lapse connect` prints, shell completion, and the rejection of requests for resources that do not exist."""
 
 import json
 import pathlib
@@ -39,7 +39,8 @@ class Offers(unittest.TestCase):
         cls.cluster = cluster = cls.enterClassContext(LoginCluster(settings=LONG_LEASES))
         cls.server = cls.enterClassContext(postgres.Postgres())
         cls.server.sql(
-            "CREATE ROLE read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;"
+            "CREATE ROLE read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, "
+            "pg_read_all_stats TO lapse_proxy;"
             "CREATE TABLE orders AS SELECT 4711 AS id, 'hangs' AS state; GRANT SELECT ON orders TO read"
         )
         (cluster.dir / "policy.yaml").write_text(POLICY)
@@ -58,9 +59,12 @@ class Offers(unittest.TestCase):
         certificate, key, ca_file = cls.cluster.pki.files("proxy1")
         server = f"server = unix:{cls.server.socket}\ndatabase = postgres\nrole.read = read\n"
         (cls.cluster.dir / "proxy.conf").write_text(
-            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
-            f"[point]\nid = orders\n[proxy]\nlisten = 127.0.0.1:{cls.port}\naddress = postgresql://127.0.0.1:{cls.port}\n"
-            f"[database merger]\nresource = db/secret/merger\n{server}[database orders]\nresource = {ORDERS}\n{server}role.write = read\n{more}"
+            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca_file}\n"
+            f"[point]\nid = orders\n[proxy]\nlisten = 127.0.0.1:{cls.port}\n"
+            f"address = postgresql://127.0.0.1:{cls.port}\n"
+            f"[database merger]\nresource = db/secret/merger\n{server}[database orders]\nresource = {ORDERS}\n"
+            f"{server}role.write = read\n{more}"
         )
 
     @classmethod
@@ -179,7 +183,8 @@ class Offers(unittest.TestCase):
             "bash": [
                 "bash",
                 "-c",
-                f". {script}; COMP_LINE={shlex.quote(line)} COMP_WORDS=({words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); _lapse; echo ${{COMPREPLY[*]}}",
+                f". {script}; COMP_LINE={shlex.quote(line)} COMP_WORDS=({words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - "
+                "1)); _lapse; echo ${COMPREPLY[*]}",
             ],
         }
         done = run(*command[shell], env=self.cluster.environment(user))

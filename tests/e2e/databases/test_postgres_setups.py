@@ -123,7 +123,8 @@ class Setups(ProxyCase):
             return run(
                 "psql",
                 "-XAtqw",
-                f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=require sslcert={certificate} sslkey={key}",
+                f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=require sslcert={certificate} "
+                f"sslkey={key}",
                 "-c",
                 "select current_user",
                 check=False,
@@ -231,7 +232,8 @@ class Setups(ProxyCase):
     def test_checks_pass_after_an_administrator_without_superuser_has_run_their_statements(self):
         managed = self.enterContext(Postgres())
         managed.sql(
-            "CREATE ROLE admin LOGIN CREATEROLE CREATEDB; GRANT pg_signal_backend, pg_read_all_stats TO admin WITH ADMIN OPTION"
+            "CREATE ROLE admin LOGIN CREATEROLE CREATEDB; GRANT pg_signal_backend, pg_read_all_stats TO admin WITH "
+            "ADMIN OPTION"
         )
         managed.sql("CREATE DATABASE orders OWNER admin")
 
@@ -246,7 +248,8 @@ class Setups(ProxyCase):
             self.assertEqual(check()[0], 0, check()[1])
 
         as_admin(
-            "CREATE ROLE orders_read LOGIN CREATEDB VALID UNTIL '1970-01-01'; CREATE ROLE orders_write LOGIN VALID UNTIL '1970-01-01'; "
+            "CREATE ROLE orders_read LOGIN CREATEDB VALID UNTIL '1970-01-01'; CREATE ROLE orders_write LOGIN VALID "
+            "UNTIL '1970-01-01'; "
             "CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend TO lapse_proxy"
         )
         assert_fixable(
@@ -261,7 +264,8 @@ class Setups(ProxyCase):
             self.cluster,
             "managed-provisioner",
             f"[database orders]\nkind = postgresql\nresource = db/managed/orders\n"
-            f"server = {managed.conninfo('lapse_provisioner', 'orders')}\nrole.read = orders_read\nrole.write = orders_write\n",
+            f"server = {managed.conninfo('lapse_provisioner', 'orders')}\nrole.read = orders_read\n"
+            "role.write = orders_write\n",
         )
         assert_fixable(lambda: provisioner.check()[::-1], 2)
 

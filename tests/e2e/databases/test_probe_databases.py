@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse probe` against real databases: through `lapse proxy`, with roles from `lapse provisioner`, and through a pooler that leaves
-statements running."""
+"""Tests `lapse probe` against real databases: through `lapse proxy`, with roles from `lapse provisioner`, and through a
+pooler that leaves statements running."""
 
 import json
 import pathlib
@@ -94,8 +94,8 @@ class BehindTheProxy(ProbeAssertions, ProxyCase):
 
 
 class AgentProxy:
-    """A database proxy that checks access with the agent, as docs/guides/custom-proxies.md describes. It closes client connections, but does not
-    cancel running statements."""
+    """A database proxy that checks access with the agent, as docs/guides/custom-proxies.md describes. It closes client
+    connections, but does not cancel running statements."""
 
     def __init__(self, agent_port, target):
         self.agent_port, self.target, self.program, self.open = agent_port, target, None, {}
@@ -170,8 +170,10 @@ class BehindAPooler(ProbeAssertions, unittest.TestCase):
         certificate, key, ca_file = self.cluster.pki.files("proxy1")
         config = self.cluster.dir / "agent.conf"
         config.write_text(
-            f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
-            f"[point]\nid = gate\nscope = db/pool/*\ntermination = sessions\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n"
+            f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca_file}\n"
+            "[point]\nid = gate\nscope = db/pool/*\ntermination = sessions\n"
+            f"state-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n"
         )
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)
@@ -182,7 +184,8 @@ class BehindAPooler(ProbeAssertions, unittest.TestCase):
         self.addCleanup(shutil.rmtree, directory)
         (directory / "users").write_text('"postgres" ""\n')
         (directory / "conf").write_text(
-            f"[databases]\n* = host={self.server.dir} port={self.server.port}\n[pgbouncer]\nlisten_addr =\nunix_socket_dir = {directory}\n"
+            f"[databases]\n* = host={self.server.dir} port={self.server.port}\n[pgbouncer]\nlisten_addr =\n"
+            f"unix_socket_dir = {directory}\n"
             f"listen_port = 5432\nauth_type = trust\nauth_file = {directory}/users\npool_mode = transaction\n"
         )
         process = subprocess.Popen(
@@ -204,7 +207,8 @@ class BehindAPooler(ProbeAssertions, unittest.TestCase):
             "action": "read",
             "bound": "no",
             "refused": "server closed the connection",
-            "server": f"host=127.0.0.1 port={gate.port} user=postgres dbname=postgres sslmode=disable gssencmode=disable",
+            "server": f"host=127.0.0.1 port={gate.port} user=postgres dbname=postgres sslmode=disable "
+            "gssencmode=disable",
         }
         self.assert_finds(RIGHT, orders=probe_target)
         self.assert_finds(
@@ -229,7 +233,8 @@ class ProbeOnMariadb(ProbeAssertions, OnMariadb):
         }
         with open(options, "a") as groups:
             groups.write(
-                f"[closed]\nhost = 127.0.0.1\nport = {free_ports(1)[0]}\n[nameless]\nsocket = {self.server.socket}\nuser = nameless\npassword = x\n"
+                f"[closed]\nhost = 127.0.0.1\nport = {free_ports(1)[0]}\n[nameless]\nsocket = {self.server.socket}\n"
+                "user = nameless\npassword = x\n"
             )
         self.assert_finds(
             RIGHT, stock=probe_target | {"bypass.port": f"{options} closed", "bypass.account": f"{options} nameless"}

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse provisioner` on a real PostgreSQL server: an account has a role only while its grant is active, and no connection outlives the
-grant."""
+"""Tests `lapse provisioner` on a real PostgreSQL server: an account has a role only while its grant is active, and no
+connection outlives the grant."""
 
 import base64
 import contextlib
@@ -48,8 +48,8 @@ def wait_scanned(cluster, resource):
 
 
 def exceed_exposure_grants(cluster, resource):
-    """Activates LIMIT_EXPOSURE_GRANTS grants that give no role. If the provisioner then becomes absent, its exposure cannot list all grants and
-    covers its whole scope."""
+    """Activates LIMIT_EXPOSURE_GRANTS grants that give no role. If the provisioner then becomes absent, its exposure
+    cannot list all grants and covers its whole scope."""
     for _ in range(128):
         cluster.request_active(resource=resource, subject=principal("dev2"), actions=["connect"])
 
@@ -77,7 +77,8 @@ class OnPostgresql(unittest.TestCase):
             self.provisioner = self.start_provisioner("orders")
 
     def start_provisioner(self, name, more="", lease_ms=60000, server=None):
-        """Starts a provisioner for the resource with this name. Only one may run at a time, because they share the server and its roles."""
+        """Starts a provisioner for the resource with this name. Only one may run at a time, because they share the
+        server and its roles."""
         self.resource = f"db/prod/{name}"
         return Provisioner(
             self.cluster,
@@ -160,7 +161,8 @@ role.write = orders_write
         )
 
     def test_G5_session_that_exhausts_the_lock_table_is_terminated(self):
-        """While the lock table is full, new logins fail, and existing sessions cannot reload a role that has changed."""
+        """While the lock table is full, new logins fail, and existing sessions cannot reload a role that has
+        changed."""
         grant = self.grant()
         fill = "select count(pg_advisory_lock(n)) from generate_series({0}, {0} + 1000000) n"
         with self.server.session("dev1", "orders") as session, self.server.session("dev1", "orders") as other:
@@ -174,9 +176,13 @@ role.write = orders_write
             self.assertFalse(self.can_connect("dev1"))
 
     def test_lock_holding_connection_blocks_nothing_and_closes_with_the_last_role(self):
-        keeps = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'lapse provisioner' AND state = 'idle in transaction' AND backend_xmin IS NULL"
+        keeps = (
+            "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'lapse provisioner' AND state = 'idle in "
+            "transaction' AND backend_xmin IS NULL"
+        )
         self.server.sql(
-            "ALTER ROLE lapse_provisioner SET idle_in_transaction_session_timeout = 500; ALTER ROLE lapse_provisioner SET default_transaction_isolation = serializable"
+            "ALTER ROLE lapse_provisioner SET idle_in_transaction_session_timeout = 500; "
+            "ALTER ROLE lapse_provisioner SET default_transaction_isolation = serializable"
         )
         self.addCleanup(self.server.sql, "ALTER ROLE lapse_provisioner RESET ALL")
         grant = self.grant()
@@ -272,9 +278,8 @@ role.write = orders_write
             self.cluster.lapse("dev1", "drop", first.id)
             eventually("the second grant extends the password's validity", lambda: state() == "t|t")
             self.assertEqual(session.ask("SELECT 'still here'"), "still here")
-            session.ask(
-                "BEGIN; ALTER ROLE dev1 PASSWORD 'mine'"
-            )  # This open transaction blocks ALTER ROLE ... NOLOGIN.
+            # This open transaction blocks ALTER ROLE ... NOLOGIN.
+            session.ask("BEGIN; ALTER ROLE dev1 PASSWORD 'mine'")
             self.revoke(grant)
         self.assertEqual(state(), "f|t")
         self.server.sql("ALTER ROLE lapse_provisioner NOCREATEROLE; ALTER ROLE dev1 LOGIN VALID UNTIL 'infinity'")
@@ -425,7 +430,8 @@ role.write = orders_write
         self.addCleanup(self.server.sql, "DROP ROLE IF EXISTS deputy")
         # This is the state of the server after a crash between the provisioner's REVOKE and its report.
         self.server.sql(
-            "CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1; SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1"
+            "CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1; SET ROLE lapse_provisioner; "
+            "REVOKE orders_read FROM dev1"
         )
         self.provisioner.start()
         wait_scanned(self.cluster, self.resource)
@@ -496,7 +502,8 @@ role.write = orders_write
         wait_enforced(self.cluster, grant)
 
     def assert_conflict(self, grant, reason):
-        """Revokes the grant. Access must be denied, and the revocation must report `reason` as the cause of its incomplete enforcement."""
+        """Revokes the grant. Access must be denied, and the revocation must report `reason` as the cause of its
+        incomplete enforcement."""
         self.assertIn(reason, self.revoke(grant, code=CONFLICT).stderr)
         self.assertFalse(self.can_connect("dev1"))
 
@@ -535,16 +542,21 @@ role.write = orders_write
             self.fail_over_to(standby)
 
     def fail_over_to(self, standby):
-        """Makes the provisioner's address resolve to another server, while a session is still open on the old server."""
+        """Makes the provisioner's address resolve to another server, while a session is still open on the old
+        server."""
         self.provisioner.stop()
-        either = f"host=127.0.0.1,127.0.0.1 port={self.server.port},{standby.port} user=lapse_provisioner dbname=orders target_session_attrs=read-write"
+        either = (
+            f"host=127.0.0.1,127.0.0.1 port={self.server.port},{standby.port} user=lapse_provisioner dbname=orders "
+            "target_session_attrs=read-write"
+        )
         self.provisioner = self.start_provisioner("failover", server=either)
         grant = self.grant()
         with self.server.session("dev1", "orders") as session:
             standby.promote()
             self.server.sql("ALTER SYSTEM SET default_transaction_read_only = on; ")
             self.server.sql(
-                "SELECT pg_reload_conf(); SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'lapse_provisioner'"
+                "SELECT pg_reload_conf(); SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = "
+                "'lapse_provisioner'"
             )
             self.assertIn("the database has failed over to another server", self.revoke(grant, code=CONFLICT).stderr)
             self.assertEqual(session.ask("SELECT 1"), "1")
@@ -583,8 +595,10 @@ role.write = orders_write
         self.addCleanup(shutil.rmtree, directory)
         (directory / "users").write_text('"lapse_provisioner" ""\n')
         (directory / "conf").write_text(
-            f"[databases]\n* = host={self.server.dir} port={self.server.port}\n[pgbouncer]\nlisten_addr =\nunix_socket_dir = {directory}\n"
-            f"listen_port = 5432\nauth_type = trust\nauth_file = {directory}/users\nignore_startup_parameters = extra_float_digits\n"
+            f"[databases]\n* = host={self.server.dir} port={self.server.port}\n[pgbouncer]\nlisten_addr =\n"
+            f"unix_socket_dir = {directory}\n"
+            f"listen_port = 5432\nauth_type = trust\nauth_file = {directory}/users\n"
+            "ignore_startup_parameters = extra_float_digits\n"
         )
         pooler = subprocess.Popen(
             ["pgbouncer", "-q", directory / "conf"],
@@ -605,7 +619,8 @@ role.write = orders_write
         self.server.sql("ALTER ROLE orders_read LOGIN")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read NOLOGIN")
         self.assertIn(
-            "any former member of the role orders_read may be able to log in as that role: ALTER ROLE orders_read NOLOGIN",
+            "any former member of the role orders_read may be able to log in as that role: "
+            "ALTER ROLE orders_read NOLOGIN",
             self.provisioner.check()[0],
         )
         grant = self.grant()
@@ -628,7 +643,8 @@ role.write = orders_write
     def test_access_that_persists_without_a_connection_is_reported(self):
         """The database user dev1 owns a schema, so objects that it creates can outlast its connection."""
         self.server.sql(
-            "CREATE SCHEMA dev1 AUTHORIZATION dev1; GRANT CONNECT ON DATABASE orders TO dev1; CREATE TABLE ledger (id INT); ALTER TABLE ledger OWNER TO orders_write; "
+            "CREATE SCHEMA dev1 AUTHORIZATION dev1; GRANT CONNECT ON DATABASE orders TO dev1; "
+            "CREATE TABLE ledger (id INT); ALTER TABLE ledger OWNER TO orders_write; "
             "CREATE TABLE notes (id INT); GRANT ALL ON notes TO orders_write",
             "orders",
         )
@@ -659,7 +675,8 @@ role.write = orders_write
             (
                 "write",
                 "dev1",
-                "CREATE FUNCTION dev1.t() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'; CREATE TRIGGER t BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION dev1.t()",
+                "CREATE FUNCTION dev1.t() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'; "
+                "CREATE TRIGGER t BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION dev1.t()",
                 "the trigger t of public.notes runs dev1.t(), which is owned by dev1",
                 "DROP TABLE notes",
             ),
@@ -668,7 +685,8 @@ role.write = orders_write
                 "postgres",
                 "GRANT orders_read TO orders_write WITH ADMIN OPTION; SET ROLE orders_write; GRANT orders_read TO dev1",
                 "a user acting as orders_write has granted orders_read to dev1",
-                "REVOKE orders_read FROM dev1 GRANTED BY orders_write; REVOKE ADMIN OPTION FOR orders_read FROM orders_write",
+                "REVOKE orders_read FROM dev1 GRANTED BY orders_write; REVOKE ADMIN OPTION FOR orders_read FROM "
+                "orders_write",
             ),
             (
                 "read",
@@ -728,14 +746,16 @@ role.write = orders_write
 
     def test_check_reports_missing_server_setup(self):
         others = (
-            "orders: grants are ignored for these accounts, which have other privileges and may belong to applications: app. For a personal account, add "
+            "orders: grants are ignored for these accounts, which have other privileges and may belong to "
+            "applications: app. For a personal account, add "
             "account.NAME = user:NAME to [database orders], or see people-role in lapse-provisioner(5)\n"
         )
         self.assertEqual(
             self.provisioner.check(), (others + "the configuration is valid, and the servers are ready\n", 0)
         )
         self.server.sql(
-            "REVOKE pg_signal_backend, pg_read_all_stats FROM lapse_provisioner; REVOKE ADMIN OPTION FOR orders_read FROM lapse_provisioner; GRANT orders_write TO app"
+            "REVOKE pg_signal_backend, pg_read_all_stats FROM lapse_provisioner; REVOKE ADMIN OPTION FOR orders_read "
+            "FROM lapse_provisioner; GRANT orders_write TO app"
         )
         output, code = self.provisioner.check()
         for line in output.replace(others, "").splitlines():
@@ -745,8 +765,10 @@ role.write = orders_write
             output.replace(others, "").splitlines(),
             [
                 "orders: lapse_provisioner cannot terminate sessions: GRANT pg_signal_backend TO lapse_provisioner",
-                "orders: lapse_provisioner cannot see session activity or standby addresses: GRANT pg_read_all_stats TO lapse_provisioner",
-                "orders: lapse_provisioner cannot grant the role orders_read to other accounts: GRANT orders_read TO lapse_provisioner WITH ADMIN OPTION",
+                "orders: lapse_provisioner cannot see session activity or standby addresses: GRANT pg_read_all_stats "
+                "TO lapse_provisioner",
+                "orders: lapse_provisioner cannot grant the role orders_read to other accounts: GRANT orders_read TO "
+                "lapse_provisioner WITH ADMIN OPTION",
                 "orders: app has the role orders_write permanently, granted by postgres: REVOKE orders_write FROM app",
             ],
         )

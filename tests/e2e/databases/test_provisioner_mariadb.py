@@ -61,13 +61,15 @@ class OnMariadb(unittest.TestCase):
 
     def start_provisioner(self, more=""):
         name = self._testMethodName[-30:].strip("_") + "2" * (more != "")
-        self.resource = f"db/prod/{name}"  # Each test has its own resource, so that no revocation waits for a provisioner that another test has killed.
+        # Each test has its own resource, so that no revocation waits for a provisioner that another test has killed.
+        self.resource = f"db/prod/{name}"
         self.provisioner = (
             Provisioner(
                 self.cluster,
                 name,
                 f"[database orders]\nkind = mariadb\nresource = {self.resource}\n"
-                f"server = {self.reach(self.server, 'orders')}\nrole.read = orders_read\nrole.write = orders_write\nlogin = yes\n{more}",
+                f"server = {self.reach(self.server, 'orders')}\nrole.read = orders_read\nrole.write = orders_write\n"
+                f"login = yes\n{more}",
             )
             .start()
             .wait_settled()
@@ -88,7 +90,10 @@ class OnMariadb(unittest.TestCase):
         process = self.server.begin(user, sql)
         self.addCleanup(process.communicate)
         self.addCleanup(process.kill)
-        find = f"SELECT id FROM information_schema.processlist WHERE info LIKE '%{text}%' AND info NOT LIKE '%processlist%'"
+        find = (
+            f"SELECT id FROM information_schema.processlist WHERE info LIKE '%{text}%' AND info NOT LIKE "
+            "'%processlist%'"
+        )
         eventually("the statement is running", lambda: self.server.sql(find) != "")
         return self.server.sql(find)
 
@@ -129,7 +134,8 @@ class MariadbWithPerformanceSchema(OnMariadb):
             self.assertFalse(self.is_running(hidden))
 
     def test_G5_a_process_list_without_other_accounts_is_no_evidence(self):
-        """A connection keeps the global privileges that its account had at login. Without PROCESS, it sees only that account's connections."""
+        """A connection keeps the global privileges that its account had at login. Without PROCESS, it sees only that
+        account's connections."""
         self.provisioner.stop()
         self.server.sql("REVOKE PROCESS ON *.* FROM lapse_provisioner")
         self.addCleanup(self.server.sql, "GRANT PROCESS ON *.* TO lapse_provisioner")
@@ -149,21 +155,25 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.provisioner.start().wait_settled(2)
         grant = self.grant()
         self.server.sql(
-            "GRANT SHOW VIEW ON *.* TO lapse_provisioner; CREATE DEFINER=orders_read VIEW views.spy AS SELECT * FROM orders.lines"
+            "GRANT SHOW VIEW ON *.* TO lapse_provisioner; CREATE DEFINER=orders_read VIEW views.spy AS SELECT * FROM "
+            "orders.lines"
         )
         self.assertIn("the view views.spy still runs", self.revoke(grant, CONFLICT))
         self.server.sql("DROP VIEW views.spy")
         wait_enforced(self.cluster, grant)
 
     def test_G5_privileges_of_other_accounts_are_no_evidence(self):
-        """An account that may read the whole database mysql sees the privileges of all accounts in information_schema."""
+        """An account that may read the whole database mysql sees the privileges of all accounts in
+        information_schema."""
         self.provisioner.stop()
         self.server.sql(
-            "REVOKE SHOW VIEW ON *.* FROM lapse_provisioner; GRANT SELECT ON mysql.* TO lapse_provisioner; CREATE DATABASE views"
+            "REVOKE SHOW VIEW ON *.* FROM lapse_provisioner; GRANT SELECT ON mysql.* TO lapse_provisioner; "
+            "CREATE DATABASE views"
         )
         self.addCleanup(
             self.server.sql,
-            "GRANT SHOW VIEW ON *.* TO lapse_provisioner; REVOKE SELECT ON mysql.* FROM lapse_provisioner; DROP DATABASE views",
+            "GRANT SHOW VIEW ON *.* TO lapse_provisioner; REVOKE SELECT ON mysql.* FROM lapse_provisioner; "
+            "DROP DATABASE views",
         )
         self.provisioner.start().wait_settled(2)
         grant = self.grant()
@@ -179,8 +189,10 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.assertEqual(
             self.provisioner.check()[0].splitlines()[:2],
             [
-                "orders: a user with the role orders_write can create events, triggers or privileges that outlast the grant: REVOKE EVENT, TRIGGER ON orders.* FROM orders_write",
-                "orders: shop has the role orders_read, which does not come from a Lapse grant; it remains until you revoke it manually",
+                "orders: a user with the role orders_write can create events, triggers or privileges that outlast the "
+                "grant: REVOKE EVENT, TRIGGER ON orders.* FROM orders_write",
+                "orders: shop has the role orders_read, which does not come from a Lapse grant; "
+                "it remains until you revoke it manually",
             ],
         )
         self.provisioner.start().wait_settled(2)
@@ -249,7 +261,8 @@ class MariadbWithPerformanceSchema(OnMariadb):
                 "root",
                 "RENAME USER dev1 TO dev9, dev1@'10.%' TO dev9@'10.%'",
                 "dev1 may have been renamed to dev9",
-                "RENAME USER dev9 TO dev1, dev9@'10.%' TO dev1@'10.%'; REVOKE orders_read FROM dev1, dev1@'10.%'; ALTER USER dev1, dev1@'10.%' ACCOUNT LOCK",
+                "RENAME USER dev9 TO dev1, dev9@'10.%' TO dev1@'10.%'; REVOKE orders_read FROM dev1, dev1@'10.%'; "
+                "ALTER USER dev1, dev1@'10.%' ACCOUNT LOCK",
             ),
         ]:
             with self.subTest(reason):
@@ -282,15 +295,15 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.server.sql("REVOKE ALL, GRANT OPTION FROM lapse_provisioner")
         output = self.provisioner.check()[0]
         self.assertIn(
-            "the provisioner cannot see which accounts have a role: GRANT SELECT ON mysql.roles_mapping TO 'lapse_provisioner'@'%'\n",
+            "the provisioner cannot see which accounts have a role: GRANT SELECT ON mysql.roles_mapping TO "
+            "'lapse_provisioner'@'%'\n",
             output,
         )
         while "GRANT" in output:
             self.server.sql("; ".join(line.split(": ")[-1] for line in output.splitlines() if ": GRANT" in line))
             output = self.provisioner.check()[0]
-        self.assertIn(
-            "the role orders_write can create events, triggers or privileges", output
-        )  # This finding is unrelated to the missing privileges.
+        # This finding is unrelated to the missing privileges.
+        self.assertIn("the role orders_write can create events, triggers or privileges", output)
 
     def test_application_account_is_never_modified(self):
         app = self.begin("app", "SELECT SLEEP(603)", "SLEEP(603)")
@@ -332,12 +345,12 @@ class MariadbWithPerformanceSchema(OnMariadb):
 
     def test_sessions_on_a_configured_replica_are_terminated(self):
         self.provisioner.stop()
-        self.addCleanup(
-            self.server.sql, "KILL USER copier"
-        )  # Otherwise the server lists the stopped replica until its next writes.
+        # Otherwise the server lists the stopped replica until its next writes.
+        self.addCleanup(self.server.sql, "KILL USER copier")
         replica = self.enterContext(Mariadb(settings=["--server-id=2"]))
         replica.sql(
-            f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.port}, master_user='copier', master_log_file='binlog.000001', master_log_pos=4; START SLAVE"
+            f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.port}, master_user='copier', "
+            "master_log_file='binlog.000001', master_log_pos=4; START SLAVE"
         )
         eventually(
             "the accounts are replicated", lambda: replica.query("lapse_provisioner", "SELECT 1").returncode == 0
@@ -348,11 +361,13 @@ class MariadbWithPerformanceSchema(OnMariadb):
         theirs = replica.begin("dev1", "CALL orders.report(600)")
         self.addCleanup(theirs.communicate)
         self.addCleanup(theirs.kill)
-        hidden = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '%seconds%' AND info NOT LIKE '%processlist%'"
+        hidden = (
+            "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '%seconds%' AND info NOT LIKE "
+            "'%processlist%'"
+        )
         eventually("dev1's statement is running on the replica", lambda: replica.sql(hidden) == "1")
-        self.assertIn(
-            "may belong to dev1", self.revoke(grant, CONFLICT)
-        )  # performance_schema is disabled on the replica.
+        # performance_schema is disabled on the replica.
+        self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))
         self.assertIn("account is locked", replica.query("dev1", READ).stderr)
 
 
@@ -374,9 +389,8 @@ class MariadbWithDefaults(OnMariadb):
         self.provisioner.start().wait_settled(2)
         grant = self.grant()
         hidden = self.begin("dev1", "CALL orders.report(600)", "seconds")
-        self.server.sql(
-            "GRANT PROCESS ON *.* TO lapse_provisioner"
-        )  # The provisioner's connection still lacks the privilege.
+        # The provisioner's connection still lacks the privilege.
+        self.server.sql("GRANT PROCESS ON *.* TO lapse_provisioner")
         self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))
         self.server.sql(f"KILL {hidden}")
         wait_enforced(self.cluster, grant)

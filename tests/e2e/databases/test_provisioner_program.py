@@ -55,7 +55,8 @@ class ScanByAProgram(unittest.TestCase):
         self.provisioner = Provisioner(
             self.cluster,
             "directory",
-            f"[database directory]\nkind = exec\nresource = {self.resource}\ncommand = {program}\nrole.read = readers\n",
+            f"[database directory]\nkind = exec\nresource = {self.resource}\ncommand = {program}\n"
+            "role.read = readers\n",
         )
         self.addCleanup(self.provisioner.stop)
         self.provisioner.start().wait_settled()
@@ -116,7 +117,8 @@ class ScanByAProgram(unittest.TestCase):
         self.assertEqual(list(self.sessions.iterdir()), [])
 
     def test_G5_a_scan_does_not_resolve_an_exposure_whose_grants_may_have_been_dropped(self):
-        """A truncated exposure report omits sessions, and the cluster may already have deleted the grants of those sessions."""
+        """A truncated exposure report omits sessions, and the cluster may already have deleted the grants of those
+        sessions."""
         grants = [self.cluster.request_active(subject=f"user:member{i}", actions=["read"]) for i in range(50)]
         eventually("every subject has a session", lambda: len(list(self.sessions.iterdir())) == len(grants))
         (self.cluster.dir / "broken").touch()
@@ -152,7 +154,8 @@ class ByAProgram(unittest.TestCase):
         provisioner = Provisioner(
             cluster,
             "directory",
-            f"[database directory]\nkind = exec\nresource = db/prod/orders\ncommand = {program}\nrole.read = on-call team\n[metrics]\nlisten = 127.0.0.1:{port}\n",
+            f"[database directory]\nkind = exec\nresource = db/prod/orders\ncommand = {program}\n"
+            f"role.read = on-call team\n[metrics]\nlisten = 127.0.0.1:{port}\n",
         )
         self.addCleanup(provisioner.stop)
         provisioner.start().wait_settled()
@@ -160,7 +163,8 @@ class ByAProgram(unittest.TestCase):
         self.assertEqual(
             provisioner.check(),
             (
-                "directory: outsider has the role on-call team, which does not come from a Lapse grant; it remains until you revoke it manually\n",
+                "directory: outsider has the role on-call team, which does not come from a Lapse grant; "
+                "it remains until you revoke it manually\n",
                 1,
             ),
         )

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Tests `lapse proxy` in front of a real PostgreSQL server, with psql and other real clients.
 
-A user with an active grant works as the role of the grant's action. However access ends, the backend process exits before a revocation returns."""
+A user with an active grant works as the role of the grant's action. However access ends, the backend process exits
+before a revocation returns."""
 
 import json
 import os
@@ -28,7 +29,7 @@ from harness import (
     free_ports,
     load_tests,
     principal,
-)  # noqa: E402, F401
+)
 from postgres import TRUST, Postgres, Session, programs, unprivileged  # noqa: E402
 from proxies import Process, fetch  # noqa: E402
 
@@ -141,9 +142,8 @@ class ProxyCase(unittest.TestCase):
         return done.returncode == 0, done.stdout + done.stderr
 
     def is_enforced(self, grant):
-        return (
-            self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant).barrier.outcome == 1
-        )  # OUTCOME_ENFORCED
+        # 1 is OUTCOME_ENFORCED.
+        return self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant).barrier.outcome == 1
 
     def wait_enforced(self, grant):
         eventually("no exposure matches the revocation", lambda: self.is_enforced(grant), pause_s=0.2)
@@ -175,7 +175,8 @@ class ProxyTest(ProxyCase):
         self.assertNotIn(session.pid, self.backends())
         self.assert_told(session, "your access has ended: REVOKED: seen enough")
         self.assertIn(
-            "no access to db/prod/orders: there is no active grant for it (NO_GRANT)\nHINT:  Request one: lapse request --resource db/prod/orders --action read ",
+            "no access to db/prod/orders: there is no active grant for it (NO_GRANT)\n"
+            "HINT:  Request one: lapse request --resource db/prod/orders --action read ",
             self.proxy.psql("read", "select 1").stderr,
         )
         self.assertEqual(other.ask("select 1"), "1")
@@ -192,9 +193,8 @@ class ProxyTest(ProxyCase):
 
     def test_each_connection_is_one_use_of_its_grant(self):
         grant = self.grant()
-        self.assertEqual(
-            self.session().ask("select 1"), "1"
-        )  # This is the second connection, because session() first makes a test connection.
+        # This is the second connection, because session() first makes a test connection.
+        self.assertEqual(self.session().ask("select 1"), "1")
         self.revoke(grant)
         used = eventually(
             "both uses are recorded",
@@ -251,7 +251,8 @@ class ProxyTest(ProxyCase):
         )
         self.proxy.send(signal.SIGSTOP)
         try:
-            # The revocation does not report success, because the paused proxy cannot confirm and its watchdog might be paused too.
+            # The revocation does not report success, because the paused proxy cannot confirm and its watchdog might be
+            # paused too.
             self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=7)
             self.ended(session)
         finally:
@@ -311,9 +312,8 @@ class ProxyTest(ProxyCase):
 
         eventually("some clients have connected", some_are_in)
         enforced, output = self.revoked(grant)
-        if (
-            not enforced
-        ):  # A busy server may exceed the proxy's timeout of two seconds. The revocation then does not report success.
+        # A busy server may exceed the proxy's timeout of two seconds. The revocation then does not report success.
+        if not enforced:
             self.assertIn("the session was not terminated in time", output)
             eventually("the server has terminated all sessions", lambda: not self.backends())
         self.assertEqual(self.backends(), [])
@@ -406,7 +406,8 @@ class ProxyTest(ProxyCase):
                 session.ask("do $$begin end$$; set default_transaction_read_only = off")
                 self.assertEqual(
                     session.ask(
-                        f"alter role current_user set {setting}; alter role current_user in database postgres set {setting}"
+                        f"alter role current_user set {setting}; alter role current_user in database postgres "
+                        f"set {setting}"
                     ),
                     "",
                 )
@@ -491,7 +492,8 @@ class ProxyTest(ProxyCase):
 
     def test_persistent_objects_and_members_of_a_role_are_reported(self):
         self.server.sql(
-            "grant orders_write to other; grant create on schema public to orders_read; grant all on orders to orders_write"
+            "grant orders_write to other; grant create on schema public to orders_read; "
+            "grant all on orders to orders_write"
         )
         self.addCleanup(
             self.server.sql,
@@ -505,7 +507,8 @@ class ProxyTest(ProxyCase):
             "other can become orders_write without the proxy: REVOKE orders_write FROM other",
             "objects created as orders_read remain after the grant expires, in schema public",
             "objects created as orders_read still exist: table public.mine",
-            "orders_write can create triggers, which outlast the grant and run for every writer, on public.orders: REVOKE TRIGGER",
+            "orders_write can create triggers, which outlast the grant and run for every writer, on public.orders: "
+            "REVOKE TRIGGER",
         ):
             self.assertIn(text, reported.stdout)
         self.server.sql("revoke orders_write from other")
@@ -579,7 +582,8 @@ class ProxyTest(ProxyCase):
         self.assertEqual(other.ask("select 2"), "2")
 
     def test_real_clients_work_through_it(self):
-        """Covers COPY in both directions, a dump, prepared and pipelined statements, and results that far exceed the proxy's memory limit."""
+        """Covers COPY in both directions, a dump, prepared and pipelined statements, and results that far exceed the
+        proxy's memory limit."""
         self.grant("read", "write")
         session = self.session("write")
         denial = self.server.psql("orders_write", "create temp table t (id int); copy t from program 'true'").stderr
@@ -654,7 +658,7 @@ class ProxyTest(ProxyCase):
         export.write_text(self.cluster.lapse("auditor", "audit", "export").stdout)
         verify = lambda file, code: self.cluster.lapse(
             "auditor", "audit", "verify", export, "--keys", keys, "--statements", file, code=code
-        )  # noqa: E731
+        )
         self.assertIn("verified as unmodified", verify(self.proxy.statements, None).stdout)
         text = self.proxy.statements.read_text()
         for other in (

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse proxy` against attacks and faults: a user with a read grant who tries to keep a session, hide statements or block other users;
-unauthenticated connections; and failures on the host."""
+"""Tests `lapse proxy` against attacks and faults: a user with a read grant who tries to keep a session, hide statements
+or block other users; unauthenticated connections; and failures on the host."""
 
 import json
 import os
@@ -103,7 +103,8 @@ class AttackTest(ProxyCase):
         ]
 
     def test_sql_outside_the_statement_string_is_logged_or_marked_as_missing(self):
-        """The SQL is sent as a parameter value, in a COPY, as a function argument, in a named statement that is never executed, and as a setting."""
+        """The SQL is sent as a parameter value, in a COPY, as a function argument, in a named statement that is never
+        executed, and as a setting."""
         update = b"update orders set state = 'hidden' where id = 3"
         value = struct.pack("!HHI", 0, 1, len(update)) + update + struct.pack("!H", 0)
         self.addCleanup(self.proxy.write, "proxy", {})
@@ -167,6 +168,7 @@ class AttackTest(ProxyCase):
             ).returncode
             == 0,
         )
+        # 20 is the limit person-connections-max.
         working = [
             subprocess.Popen(
                 ["psql", "-XAtqc", "select pg_sleep(600)", conninfo],
@@ -177,7 +179,7 @@ class AttackTest(ProxyCase):
                 env=stolen,
             )
             for _ in range(20)
-        ]  # 20 is the limit person-connections-max.
+        ]
         eventually(
             "dev2 has reached the connection limit",
             lambda: self.server.sql(
@@ -243,7 +245,8 @@ class AttackTest(ProxyCase):
         self.assertNotIn(session.pid, self.backends())
 
     def test_G5_session_that_exhausts_the_lock_table_is_terminated(self):
-        """While the lock table is full, new logins fail, and existing sessions cannot reload a role that has changed."""
+        """While the lock table is full, new logins fail, and existing sessions cannot reload a role that has
+        changed."""
         grant = self.grant()
         session, other = self.session(), self.session()
         fill = "select count(pg_advisory_lock(n)) from generate_series({0}, {0} + 1000000) n"
@@ -257,21 +260,22 @@ class AttackTest(ProxyCase):
         self.assertEqual(self.backends(), [])
 
     def test_database_maintenance_is_not_blocked(self):
-        """Each maintenance command needs an exclusive lock on a system catalog. If it had to wait, all logins would queue behind it."""
+        """Each maintenance command needs an exclusive lock on a system catalog. If it had to wait, all logins would
+        queue behind it."""
         self.grant()
         session = self.session()
         for sql in ("vacuum full pg_authid", "reindex table pg_auth_members", "vacuum full pg_database"):
             self.server.sql(sql)
-        with self.server.session(
-            "postgres"
-        ) as builder:  # The index build waits for every transaction that holds a snapshot.
+        # The index build waits for every transaction that holds a snapshot.
+        with self.server.session("postgres") as builder:
             builder.ask(f"set lock_timeout = '{WAIT_TIMEOUT_S} s'; create table indexed (n int)")
             self.assertEqual(builder.ask("create index concurrently on indexed (n); drop table indexed"), "")
         self.assertEqual(session.ask("select 1"), "1")
         eventually(
             "the watchdog holds its locks without blocking VACUUM",
             lambda: self.server.sql(
-                "select bool_and(backend_xmin is null) from pg_stat_activity where application_name like 'lapse proxy: watchdog %' and state = 'idle in transaction'"
+                "select bool_and(backend_xmin is null) from pg_stat_activity where application_name like 'lapse "
+                "proxy: watchdog %' and state = 'idle in transaction'"
             )
             == "t",
         )
@@ -316,11 +320,14 @@ class AttackTest(ProxyCase):
             self.assertEqual(self.log_in_at_once(*8 * ["read"]), 8 * [True])
 
     def test_open_transaction_blocks_no_other_login(self):
-        """An open transaction could block another login in two ways: it locks the role's settings, or a role setting makes the next session wait
-        for the transaction."""
+        """An open transaction could block another login in two ways: it locks the role's settings, or a role setting
+        makes the next session wait for the transaction."""
         self.grant("read", "write")
         self.session()
-        waits = "set default_transaction_isolation = serializable; {0} set default_transaction_read_only = on; {0} set default_transaction_deferrable = on"
+        waits = (
+            "set default_transaction_isolation = serializable; {0} set default_transaction_read_only = on; "
+            "{0} set default_transaction_deferrable = on"
+        )
         for begin in (
             "begin; alter role current_user set work_mem = '2MB'",
             "begin isolation level serializable; select from orders",
@@ -368,8 +375,8 @@ class AttackTest(ProxyCase):
         self.session()
 
     def test_aborted_unauthenticated_connections_do_not_stop_the_proxy(self):
-        """The connection is already reset when the proxy responds to the first packet, and more bytes follow that packet in place of a TLS
-        handshake."""
+        """The connection is already reset when the proxy responds to the first packet, and more bytes follow that
+        packet in place of a TLS handshake."""
         for _ in range(300):
             with socket.create_connection(("127.0.0.1", self.proxy.port)) as client_socket:
                 client_socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))

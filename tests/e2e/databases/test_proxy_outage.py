@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""lapse proxy with point.terminate-when-stale = no, in front of a real PostgreSQL: existing sessions survive the loss of the lease, within their limits."""
+"""lapse proxy with point.terminate-when-stale = no, in front of a real PostgreSQL: existing sessions survive the loss
+of the lease, within their limits."""
 
 import contextlib
 import signal
@@ -32,7 +33,8 @@ class OutageTest(ProxyCase):
         eventually("the proxy has a lease", lambda: "NO_GRANT" in self.proxy.psql("read", "select 1").stderr)
 
     def try_session(self, user):
-        """Returns a session, or None if the proxy rejects the connection. On a busy machine, the short lease can expire and cause a rejection."""
+        """Returns a session, or None if the proxy rejects the connection. On a busy machine, the short lease can expire
+        and cause a rejection."""
         with contextlib.suppress(AssertionError, BrokenPipeError):
             return self.enterContext(Session(self.proxy, user, "orders"))
 
@@ -88,9 +90,8 @@ class OutageTest(ProxyCase):
         session = self.session("write")
         session.ask("begin; update orders set state = 'before' where id = 1")
         with self.frozen():
-            time.sleep(
-                LEASE_MS / 1000 + 1
-            )  # The proxy's watchdog must not terminate the session when the lease expires.
+            # The proxy's watchdog must not terminate the session when the lease expires.
+            time.sleep(LEASE_MS / 1000 + 1)
         self.session("write")
         with self.without_quorum():
             eventually(
@@ -149,7 +150,8 @@ class OutageTest(ProxyCase):
                 session = self.session()
                 with outage():
                     self.ended(session)
-                # Skip the message for a frozen proxy, whose watchdog may have missed the last renewal and terminated the session first.
+                # Skip the message for a frozen proxy, whose watchdog may have missed the last renewal and terminated
+                # the session first.
                 if outage == self.without_quorum:
                     self.assert_told(session, LOST_CONTACT)
 

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests `lapse proxy` when its server address leads to a pooler, a load balancer or a different server.
 
-The proxy admits no session that it could not terminate, `--check` identifies the intermediary, and a revocation reports "enforced" only when no
-session remains. The tests query the servers, not Lapse, for remaining sessions."""
+The proxy admits no session that it could not terminate, `--check` identifies the intermediary, and a revocation reports
+"enforced" only when no session remains. The tests query the servers, not Lapse, for remaining sessions."""
 
 import functools
 import os
@@ -46,7 +46,8 @@ class ProofTest(ProxyCase):
         link.rename(self.dir / ".s.PGSQL.5432")
 
     def start_linked_proxy(self, name):
-        """Starts a proxy that uses the symbolic link. Its lease is long, because an expired lease would terminate the sessions."""
+        """Starts a proxy that uses the symbolic link. Its lease is long, because an expired lease would terminate the
+        sessions."""
         proxy = Proxy(self, name, lease_ms=10000, server=f"unix:{self.dir}/.s.PGSQL.5432").start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         return proxy
@@ -56,7 +57,8 @@ class ProofTest(ProxyCase):
         return done.returncode, done.stdout
 
     def program(self, name, conf, *command):
-        """Starts an intermediary, which listens on a socket in its own directory and runs as the same user as the servers."""
+        """Starts an intermediary, which listens on a socket in its own directory and runs as the same user as the
+        servers."""
         directory = private_directory(f"lapse-{name}-", unprivileged())
         self.addCleanup(shutil.rmtree, directory)
         (directory / "conf").write_text(conf.format(dir=directory))
@@ -296,8 +298,8 @@ balance roundrobin
         self.assertEqual(self.prepared_leftovers(), ("0", "0"))
 
     def test_prepared_transaction_is_rolled_back_despite_hostile_role_settings(self):
-        """If the role's settings applied to the proxy's rollback, it would fail to log in, wait for the prepared transaction itself, or wait for a
-        standby that no longer exists."""
+        """If the role's settings applied to the proxy's rollback, it would fail to log in, wait for the prepared
+        transaction itself, or wait for a standby that no longer exists."""
 
         def set_standby(name):
             self.server.sql(f"alter system set synchronous_standby_names = '{name}'")
@@ -401,8 +403,8 @@ balance roundrobin
         return session
 
     def successor(self):
-        """Returns a promoted standby, while the old server keeps running. Call this before opening sessions, because the disk load can make a
-        lease expire."""
+        """Returns a promoted standby, while the old server keeps running. Call this before opening sessions, because
+        the disk load can make a lease expire."""
         successor = self.enterContext(Standby(self.server))
         successor.promote()
         return successor
@@ -427,7 +429,8 @@ balance roundrobin
         old = self.work(proxy)
         self.redirect_to(successor.socket)
         self.server.sql(
-            "select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'"
+            "select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: "
+            "watchdog %'"
         )
         eventually(
             "the user is disconnected",
@@ -484,7 +487,8 @@ balance roundrobin
         self.set_read_only("on")
         self.addCleanup(self.set_read_only, "off")
         self.server.sql(
-            "select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'"
+            "select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: "
+            "watchdog %'"
         )
         eventually(
             "new sessions use the other server",

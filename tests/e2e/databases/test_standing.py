@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests the scan for standing access (access that Lapse did not grant) on real servers: the findings that the proxy and the provisioner report,
-the accounts that they ignore, and their report when a scan fails."""
+"""Tests the scan for standing access (access that Lapse did not grant) on real servers: the findings that the proxy and
+the provisioner report, the accounts that they ignore, and their report when a scan fails."""
 
 import contextlib
 import json
@@ -165,8 +165,10 @@ class OnPostgresql(WithAPoint):
     def setUp(self):
         self.resource, (self.metrics_port,) = f"db/prod/{self._testMethodName[-40:].strip('_')}", free_ports(1)
         self.sql(
-            "CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write; CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN;"
-            "CREATE TABLE orders (id int, state text); GRANT SELECT ON orders TO orders_read, app; GRANT CONNECT ON DATABASE orders TO app;"
+            "CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write; "
+            "CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN;"
+            "CREATE TABLE orders (id int, state text); GRANT SELECT ON orders TO orders_read, app; "
+            "GRANT CONNECT ON DATABASE orders TO app;"
             + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner")
         )
         self.addCleanup(
@@ -206,9 +208,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 
         self.sql(PLANTED)
         before = self.sql(CATALOGS)
-        self.wait_for_findings(
-            FOUND
-        )  # dev1 can connect only through the role that Lapse granted, so the login is not a finding.
+        # dev1 can connect only through the role that Lapse granted, so the login is not a finding.
+        self.wait_for_findings(FOUND)
         output, code = self.point.check(standing=True)
         self.assertEqual(self.sql(CATALOGS), before, "the scan must not remove anything")
         self.assertRegex(output, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
@@ -278,7 +279,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_indirect_access_to_data_and_superuser_privileges_is_found(self):
         self.provisioner()
         self.sql(
-            "GRANT CREATE ON SCHEMA public TO orders_read; GRANT USAGE ON SCHEMA public TO PUBLIC; GRANT CONNECT ON DATABASE orders TO dev1; INSERT INTO orders VALUES (7)"
+            "GRANT CREATE ON SCHEMA public TO orders_read; GRANT USAGE ON SCHEMA public TO PUBLIC; "
+            "GRANT CONNECT ON DATABASE orders TO dev1; INSERT INTO orders VALUES (7)"
         )
         # PostgreSQL checks whether the owner of an aggregate may run its function, not whether the caller may.
         self.sql(
@@ -301,7 +303,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         }
         if int(self.sql("SHOW server_version_num")) >= 150000:
             self.sql(
-                "GRANT ALTER SYSTEM ON PARAMETER archive_command TO app; GRANT SET ON PARAMETER lo_compat_privileges TO dev1"
+                "GRANT ALTER SYSTEM ON PARAMETER archive_command TO app; "
+                "GRANT SET ON PARAMETER lo_compat_privileges TO dev1"
             )
             wanted |= {
                 "superuser app has ALTER SYSTEM on parameter archive_command",
@@ -310,9 +313,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.wait_for_findings(wanted)
 
     def test_unchanged_findings_are_reported_again_within_an_hour(self):
-        self.provisioner(
-            "standing-interval-ms = 3599900\n"
-        )  # With this interval, the next regular scan would be too late.
+        # With this interval, the next regular scan would be too late.
+        self.provisioner("standing-interval-ms = 3599900\n")
         self.wait_for_findings([])
         first = scan_of(self.resource)
 
@@ -325,7 +327,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 
     def test_leaver_is_identified_and_first_seen_survives_restarts(self):
         self.sql(
-            "CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; CREATE ROLE held LOGIN"
+            "CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; "
+            "CREATE ROLE held LOGIN"
         )
         self.provisioner("user = p_${name}\nstanding-interval-ms = 200\n")
         self.wait_for_findings([])
@@ -364,7 +367,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             def freeze_a_scan():
                 """Freezes the scan's backend process, so that the server's own timeouts cannot cancel it."""
                 for pid in self.sql(
-                    "SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: scan' AND wait_event_type = 'Lock'"
+                    "SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: "
+                    "scan' AND wait_event_type = 'Lock'"
                 ).split():
                     with contextlib.suppress(ProcessLookupError):
                         os.kill(int(pid), signal.SIGSTOP)
@@ -432,7 +436,8 @@ class OnMariadb(WithAPoint):
     def test_missing_rights_then_a_clean_server_then_each_kind(self):
         server, self.resource = self.enterContext(Mariadb()), "db/prod/maria"
         server.sql(
-            "CREATE DATABASE orders; CREATE TABLE orders.orders (id int, state text); CREATE ROLE orders_read; GRANT SELECT ON orders.* TO orders_read;"
+            "CREATE DATABASE orders; CREATE TABLE orders.orders (id int, state text); CREATE ROLE orders_read; "
+            "GRANT SELECT ON orders.* TO orders_read;"
             "CREATE USER dev1, app; GRANT SELECT ON orders.* TO app; CREATE PROCEDURE orders.pay() DO 0;"
             + documents.block("docs/man/lapse-provisioner.5", "CREATE USER lapse_provisioner").replace(
                 " IDENTIFIED VIA unix_socket", ""
@@ -444,7 +449,8 @@ class OnMariadb(WithAPoint):
             Provisioner(
                 cluster,
                 "maria",
-                f"[database orders]\nkind = mariadb\nresource = {self.resource}\nserver = {options}\nrole.read = orders_read\n"
+                f"[database orders]\nkind = mariadb\nresource = {self.resource}\nserver = {options}\n"
+                "role.read = orders_read\n"
                 "expected = app\nexpected-superusers = root\n",
             )
         )
@@ -473,7 +479,10 @@ class OnMariadb(WithAPoint):
                       INSERT INTO mysql.db (Host, Db, User, Select_priv) VALUES ('%', 'orders', 'no_account', 'Y')"""
         )
         cluster.call("operator", "Locks", "Offboard", subject="user:fired", reason="has left")
-        catalogs = "CHECKSUM TABLE mysql.global_priv, mysql.db, mysql.tables_priv, mysql.columns_priv, mysql.procs_priv, mysql.roles_mapping, mysql.proxies_priv"
+        catalogs = (
+            "CHECKSUM TABLE mysql.global_priv, mysql.db, mysql.tables_priv, mysql.columns_priv, mysql.procs_priv, "
+            "mysql.roles_mapping, mysql.proxies_priv"
+        )
         before = server.sql(catalogs)
         self.wait_for_findings(
             {
@@ -508,7 +517,8 @@ class OnMariadb(WithAPoint):
         # The findings below are reported even for an account that the `expected` setting lists.
         found = {line for line in lines(self.resource) if "PROXY" not in line}
         server.sql(
-            "REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost"
+            "REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; "
+            "GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost"
         )
         found |= {
             "superuser dba has SUPER",
@@ -523,8 +533,8 @@ class OnMariadb(WithAPoint):
         }
         self.wait_for_findings(found)
 
-        # A manually granted role stays on the list, even if its user has had a grant and a restart has erased the server's record of which roles
-        # Lapse granted.
+        # A manually granted role stays on the list, even if its user has had a grant and a restart has erased the
+        # server's record of which roles Lapse granted.
         grant = cluster.request_active(resource=self.resource, actions=["read"], subject="user:by_hand")
         cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed")
         eventually(

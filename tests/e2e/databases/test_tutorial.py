@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""Runs the commands of the PostgreSQL tutorial with Debian's server, up to the revocation of a psql session. Then runs the commands of
-docs/guides/databases.md for other clients and for records.
+"""Runs the commands of the PostgreSQL tutorial with Debian's server, up to the revocation of a psql session. Then runs
+the commands of docs/guides/databases.md for other clients and for records.
 
-The test runs in its own network and PID namespaces, with private /etc, /run, /var/log, /var/lib/postgresql and /usr/local/bin. It leaves
-nothing on the host. It requires root."""
+The test runs in its own network and PID namespaces, with private /etc, /run, /var/log, /var/lib/postgresql and
+/usr/local/bin. It leaves nothing on the host. It requires root."""
 
 import os
 import pathlib
@@ -21,7 +21,8 @@ from harness import BUILD, ROOT, eventually, run  # noqa: E402
 from reader import Reader  # noqa: E402
 
 TUTORIAL, SECTION, PAGE = "docs/guides/tutorial-postgresql.md", "## Protect the database", "docs/guides/databases.md"
-# Substitutions for the tutorial's commands. The test has no packages and no systemd, and uses the cluster of scripts/dev-cluster.
+# Substitutions for the tutorial's commands. The test has no packages and no systemd, and uses the cluster of
+# scripts/dev-cluster.
 HERE = {
     "apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy",
     "example.org": "dev.lapse",
@@ -68,13 +69,13 @@ class TutorialTest(unittest.TestCase):
         reader.commands = [*documents.commands(first), *reader.commands]
         (reader.work / "pki").symlink_to(reader.dir / "cluster" / "pki")
         for name in "lapse", "lapse-proxy":
-            shutil.copy(
-                BUILD / "client" / name, "/usr/local/bin"
-            )  # Copy the programs to a directory where the user lapse-proxy can execute them.
+            # Copy the programs to a directory where the user lapse-proxy can execute them.
+            shutil.copy(BUILD / "client" / name, "/usr/local/bin")
         for name in ("operator", "dev1"):
             reader.shell(
                 name,
-                f"lapse profile add {name} --endpoints localhost:7400 --ca pki/ca.pem --cert pki/{name}.pem --key pki/{name}.key",
+                f"lapse profile add {name} --endpoints localhost:7400 --ca pki/ca.pem --cert pki/{name}.pem --key "
+                f"pki/{name}.key",
             )
         reader.shell("operator", "lapse cluster roles set user:operator operator approver")
 

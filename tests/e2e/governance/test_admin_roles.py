@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests that Lapse's own admin roles are temporary. A role is either requested and approved, or is a standing role with an owner and an expiry."""
+"""Tests that Lapse's own admin roles are temporary. A role is either requested and approved, or is a standing role with
+an owner and an expiry."""
 
 import json
 import pathlib

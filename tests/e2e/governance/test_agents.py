@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests the shipped dist/policies/agents.yaml on a real cluster. An AI agent's grants are bound to that agent, and a grant that it delegates is
-bound to the helper agent that receives it."""
+"""Tests the shipped dist/policies/agents.yaml on a real cluster. An AI agent's grants are bound to that agent, and a
+grant that it delegates is bound to the helper agent that receives it."""
 
 import json
 import pathlib

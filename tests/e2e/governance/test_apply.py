@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse export`, `diff` and `apply`. A directory of files is applied atomically as the cluster's roles, eligibility, policies, issuers and
-domains."""
+"""Tests `lapse export`, `diff` and `apply`. A directory of files is applied atomically as the cluster's roles,
+eligibility, policies, issuers and domains."""
 
 import datetime
 import json
@@ -20,7 +20,10 @@ from point import Point
 
 PAGE = "docs/guides/access-as-files.md"
 ACTIVE, REVOKED = 3, 5
-POLICY = "policy: %s\non_change: end\nrules:\n  - {name: all, requesters: [user:dev*], resources: [%s], approval: {automatic: true}}\n"
+POLICY = (
+    "policy: %s\non_change: end\nrules:\n"
+    "  - {name: all, requesters: [user:dev*], resources: [%s], approval: {automatic: true}}\n"
+)
 
 
 def day(away):
@@ -102,8 +105,10 @@ class Apply(unittest.TestCase):
         ):
             shutil.copy(ROOT / "dist" / name, self.dir / "f")
         self.write(
-            odd="issuer: odd\nurl: http://127.0.0.1:1\nclient_id: x\nperson: {name: sub, groups: g, only_groups: ['a.b+*', 'CORP\\dba']}\n",
-            more="domains: [new.example]\nroles:\n  - {member: Dev7@new.example, roles: [requester]}\n  - {member: 'group:Data Admins', roles: [auditor]}\n",
+            odd="issuer: odd\nurl: http://127.0.0.1:1\nclient_id: x\n"
+            "person: {name: sub, groups: g, only_groups: ['a.b+*', 'CORP\\dba']}\n",
+            more="domains: [new.example]\nroles:\n  - {member: Dev7@new.example, roles: [requester]}\n"
+            "  - {member: 'group:Data Admins', roles: [auditor]}\n",
         )
         self.write(tests="domains: [tested.example]\ntests: []\n")
         self.apply("--yes", "--source", "access@1")
@@ -204,9 +209,8 @@ class Apply(unittest.TestCase):
 
     def test_files_do_not_restore_expired_entries_or_leavers(self):
         files = lambda until: dict(
-            a=f"roles:\n  - {{member: user:gone, roles: [requester]}}\n  - {{member: user:idle, roles: [auditor]}}\neligibility:\n"
-            + eligibility("idle", "user:idle", until)
-            + eligibility("past", "user:dev1", day(-2))
+            a="roles:\n  - {member: user:gone, roles: [requester]}\n  - {member: user:idle, roles: [auditor]}\n"
+            "eligibility:\n" + eligibility("idle", "user:idle", until) + eligibility("past", "user:dev1", day(-2))
         )
         self.write(**files(day(30)))
         self.assertIn("eligibility past: skipped: its `until` has passed", self.apply())
@@ -274,8 +278,13 @@ class Apply(unittest.TestCase):
             "role: []": 'f/a.yaml:1:1: unknown key "role"; did you mean "roles"?',
             "roles:\n  - {member: x, roles: [admin]}": 'f/a.yaml:2:25: "admin" is not one of',
             "roles:\n  - {member: x, roles: [auditor], until: 30d}": "f/a.yaml:2:42: until must be a date like",
-            "roles:\n  - {member: x, roles: [requester], until: 2030-01-01}": "only the approver, operator and auditor roles have",
-            "roles:\n  - {member: x, roles: [auditor]}\n  - {member: X@example.org, roles: [approver]}": "roles of user:x: also defined at f/a.yaml:",
+            "roles:\n  - {member: x, roles: [requester], until: 2030-01-01}": "only the approver, "
+            "operator and auditor roles have",
+            "roles:\n  - {member: x, roles: [auditor]}\n  - {member: X@example.org, roles: [approver]}": "roles of "
+            "user:x: "
+            "also "
+            "defined "
+            "at f/a.yaml:",
             "roles:\n  - {member: 'user:a*b', roles: [auditor]}": "f/a.yaml:2: member",
             "tests: []\nroles: []": 'f/a.yaml:1:1: unknown key "tests"',
             "domains: [Not a domain]": "f/a.yaml:1:11: ",

@@ -1,7 +1,9 @@
 #!/usr/bin/python3
-"""Tests approvals with the real command and three nodes: multiple steps, quorums, comments, withdrawal, request timeouts and delegation.
+"""Tests approvals with the real command and three nodes: multiple steps, quorums, comments, withdrawal, request
+timeouts and delegation.
 
-Each decision is committed with its time and the approver's identity. A late, duplicate or unauthorized decision gets a clear error."""
+Each decision is committed with its time and the approver's identity. A late, duplicate or unauthorized decision gets a
+clear error."""
 
 import json
 import pathlib

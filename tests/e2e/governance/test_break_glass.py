@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Tests break-glass access with the real command and three nodes. The grant requires a reason, is active immediately and is marked. Another user
-must review it in time; an overdue review bars its requester and subject until it is closed."""
+"""Tests break-glass access with the real command and three nodes. The grant requires a reason, is active immediately
+and is marked. Another user must review it in time; an overdue review bars its requester and subject until it is
+closed."""
 
 import json
 import pathlib

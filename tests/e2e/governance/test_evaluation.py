@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests of the agent: AuthZEN, bearer tokens in the Authorization header, and the detection of a cluster that was restored from an old backup."""
+"""Tests of the agent: AuthZEN, bearer tokens in the Authorization header, and the detection of a cluster that was
+restored from an old backup."""
 
 import base64
 import json

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse extend` on a real cluster. An extension is an ordinary request, but policies and revocations treat a grant and its extensions as
-one."""
+"""Tests `lapse extend` on a real cluster. An extension is an ordinary request, but policies and revocations treat a
+grant and its extensions as one."""
 
 import concurrent.futures
 import json

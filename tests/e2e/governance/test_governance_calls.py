@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Tests the governance RPCs with a third-party client on every node: unusual encodings, malformed messages, retries, page tokens of other lists,
-and unauthorized callers. Each call returns the documented status code with a useful message, and the nodes keep running."""
+"""Tests the governance RPCs with a third-party client on every node: unusual encodings, malformed messages, retries,
+page tokens of other lists, and unauthorized callers. Each call returns the documented status code with a useful
+message, and the nodes keep running."""
 
 import pathlib
 import random
@@ -81,8 +82,8 @@ class Calls(unittest.TestCase):
         return int(time.time() * 1000) + hours * 3_600_000
 
     def changes(self, name):
-        """Returns every kind of change, in an order in which each succeeds. An entry has the service, the method, the request's fields, and a
-        variant of those fields with different content."""
+        """Returns every kind of change, in an order in which each succeeds. An entry has the service, the method, the
+        request's fields, and a variant of those fields with different content."""
         eligibility = {
             "name": name,
             "member": "user:somebody",

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests attempts to bypass a policy by an insider with a requester's certificate, or by a hurried operator: aliases, wider requests, repeated
-requests, and self-granted eligibility.
+"""Tests attempts to bypass a policy by an insider with a requester's certificate, or by a hurried operator: aliases,
+wider requests, repeated requests, and self-granted eligibility.
 
 Each attempt must fail on all nodes. `lapse get` shows the conditions that apply to a grant."""
 
@@ -148,7 +148,8 @@ class Insider(unittest.TestCase):
         output = self.lapse("dev1", "get", grant)
         self.assertRegex(
             output,
-            r"\n  waits for +step 1 of 2: 1 more of user:oncall user:lead\*\n  waits for +step 2 of 2: 2 more of user:dba\*\n",
+            r"\n  waits for +step 1 of 2: 1 more of user:oncall user:lead\*\n  waits for +step 2 of 2: "
+            r"2 more of user:dba\*\n",
         )
         self.lapse("oncall", "approve", grant)
         output = self.lapse("dev1", "get", grant)

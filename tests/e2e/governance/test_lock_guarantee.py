@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Tests guarantee G5 for locks, with real guards. After a lock has returned OK, no enforcement point allows the locked target in a check that
-starts later. Lifting the lock restores access under the existing grants, without any other message to the points."""
+"""Tests guarantee G5 for locks, with real guards. After a lock has returned OK, no enforcement point allows the locked
+target in a check that starts later. Lifting the lock restores access under the existing grants, without any other
+message to the points."""
 
 import pathlib
 import sys
@@ -65,7 +66,8 @@ class LockGuarantee(WithProbes):
     def test_G5_no_check_begun_after_a_lock_returned_permits_until_it_is_lifted(self):
         probes, took = self.one_per_node(pause_us=50), {"grpcio": [], "lapse lock": []}
         grant, other = self.grant(probes), self.grant(probes)
-        # The targets are the subject under each of its names, the resource itself, and the subtree that contains the resource.
+        # The targets are the subject under each of its names, the resource itself, and the subtree that contains the
+        # resource.
         targets = [
             (SUBJECT, "user:dev1"),
             (RESOURCE, grant.resource),
@@ -150,15 +152,15 @@ class LockGuarantee(WithProbes):
         probes = self.one_per_node(pause_us=50)
         grant = self.grant(probes)
         began_ns = time.monotonic_ns()
-        now_ms = self.cluster.grants(
-            "operator", "Get", grant_id=grant.id
-        ).time_ms  # The cluster reads this time at `began_ns` or later.
+        # The cluster reads this time at `began_ns` or later.
+        now_ms = self.cluster.grants("operator", "Get", grant_id=grant.id).time_ms
         _, returned_ns = self.lock(SUBJECT, "user:dev1", until_ms=now_ms + 4000)
         self.assert_denied_since(grant, returned_ns, probes)
         for probe in probes:
             probe.wait_permits(grant, returned_ns)
             change = probe.wait_for("change", returned_ns, name=grant.id, permit=True)
-            # Cluster time may lag real time by the duration of the Get call. It is never ahead by more than the clock drift of 1%.
+            # Cluster time may lag real time by the duration of the Get call. It is never ahead by more than the clock
+            # drift of 1%.
             self.assertGreaterEqual(change["began_ns"] - began_ns, int(3.9 * SECOND), "the lock was lifted too early")
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests locks with the real command and a real cluster. A locked target is denied immediately on all nodes, until the lock is lifted or expires."""
+"""Tests locks with the real command and a real cluster. A locked target is denied immediately on all nodes, until the
+lock is lifted or expires."""
 
 import json
 import pathlib

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Follows the migration steps of CHANGELOG.md with export-0.4/, the unmodified output of `lapse export` of release 0.4.0."""
+"""Follows the migration steps of CHANGELOG.md with export-0.4/, the unmodified output of `lapse export` of release
+0.4.0."""
 
 import datetime
 import json
@@ -38,7 +39,8 @@ def read_files(directory):
 
 def copy_export(directory):
     """Copies the export and advances its expiry dates by its age, because `lapse apply` skips expired entries."""
-    # Only complete days count. Otherwise the operator's role would outlast the one in the new cluster, and operators cannot extend their own roles.
+    # Only complete days count. Otherwise the operator's role would outlast the one in the new cluster, and operators
+    # cannot extend their own roles.
     age = datetime.timedelta(days=(datetime.datetime.now(datetime.timezone.utc) - EXPORTED_AT).days)
     shutil.copytree(EXPORT, directory)
     for name, text in read_files(directory).items():

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests commands whose target matches nothing. A mistyped name is an error, changes nothing, and produces a list of similar names."""
+"""Tests commands whose target matches nothing. A mistyped name is an error, changes nothing, and produces a list of
+similar names."""
 
 import json
 import pathlib
@@ -29,7 +30,8 @@ class NoMatch(unittest.TestCase):
         return self.cluster.lapse(user, *args, code=code)
 
     def revision(self):
-        """Returns the cluster's revision, which every change increments. No lock or grant expires during these tests."""
+        """Returns the cluster's revision, which every change increments. No lock or grant expires during these
+        tests."""
         return json.loads(self.lapse("cluster", "status", "--output", "json").stdout)["revision"]
 
     def refused(self, *args, near=None):
@@ -78,9 +80,8 @@ class NoMatch(unittest.TestCase):
             self.lapse("lock", "resource", "db/prod/*", *WHY)
             self.assertFalse(self.is_allowed())
             self.lapse("unlock", "resource:db/prod/*")
-            self.lapse(
-                "lock", "resource", "web/*", *WHY
-            )  # An enforcement point covers this resource, although it has never been requested.
+            # An enforcement point covers this resource, although it has never been requested.
+            self.lapse("lock", "resource", "web/*", *WHY)
             self.lapse("unlock", "resource:web/*")
             self.lapse("lock", "resource", "*", *WHY)
             self.assertFalse(self.is_allowed())
@@ -158,7 +159,8 @@ class NoMatch(unittest.TestCase):
     def test_policy_with_unknown_names_is_applied_with_a_warning(self):
         file = pathlib.Path(self.cluster.dir) / "policy.yaml"
         file.write_text(
-            "policy: databases\nrules:\n  - name: all\n    requesters: ['user:dev*', 'user:dve1']\n    subjects: ['*']\n"
+            "policy: databases\nrules:\n  - name: all\n    requesters: ['user:dev*', 'user:dve1']\n"
+            "    subjects: ['*']\n"
             "    resources: ['db/*']\n    approval: {steps: [{approvers: ['oncall@%s', 'user:lead-*']}]}\n" % DOMAIN
         )
         output = self.lapse("policy", "apply", file).stderr

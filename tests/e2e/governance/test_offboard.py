@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests offboarding with the real command and a real cluster. One step locks the user, revokes grants, cancels requests, removes eligibility and
-roles, and prints the result."""
+"""Tests offboarding with the real command and a real cluster. One step locks the user, revokes grants, cancels
+requests, removes eligibility and roles, and prints the result."""
 
 import json
 import pathlib

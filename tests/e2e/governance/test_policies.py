@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests policy files on three nodes. Each applied file becomes a policy version, errors have a line and a column, a diff shows the affected grants
-before a change, and offline policy tests agree with the cluster."""
+"""Tests policy files on three nodes. Each applied file becomes a policy version, errors have a line and a column, a
+diff shows the affected grants before a change, and offline policy tests agree with the cluster."""
 
 import json
 import pathlib
@@ -45,7 +45,8 @@ class Policies(unittest.TestCase):
         self.assertIn("built-in rule", self.lapse("policy", "list").stdout)
 
     def removes(self, name):
-        """Tries to remove the policy. Removal fails while the grants that the policy disallows are still being revoked."""
+        """Tries to remove the policy. Removal fails while the grants that the policy disallows are still being
+        revoked."""
         try:
             self.lapse("policy", "remove", name, "--last", "--reason", "the test is over")
             return True
@@ -184,7 +185,8 @@ class Policies(unittest.TestCase):
         self.assertEqual((shown["policy"], shown["policy_version"], shown["rule"]), ("databases", second, "read"))
 
     def test_each_unmet_requirement_is_rejected_with_a_remedy(self):
-        requirements = {  # Each requirement of a rule maps to: a request that violates it, the expected error, a request that meets it.
+        # Each requirement of a rule maps to: a request that violates it, the expected error, a request that meets it.
+        requirements = {
             "max_duration: 1h": ({"duration_ms": 3_600_001}, ["1h"], {}),
             "max_duration: 1h\n    ticket: {required: true, pattern: 'INC-[0-9]+'}": (
                 {"ticket": "INC-x"},
@@ -231,7 +233,8 @@ class Policies(unittest.TestCase):
             "apply",
             self.write(
                 "deny.yaml",
-                "policy: no\npriority: 9\nrules:\n  - {name: never, deny: true, requesters: [user:dev2], resources: [db/prod/payments/*]}\n",
+                "policy: no\npriority: 9\nrules:\n"
+                "  - {name: never, deny: true, requesters: [user:dev2], resources: [db/prod/payments/*]}\n",
             ),
         )
         self.assertEqual(self.ask(user="dev2").state, ACTIVE)

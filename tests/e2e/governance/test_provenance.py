@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Tests revocation by provenance (the origin of a grant) with the real command. Each bulk revocation is one log entry, and access that another
-active grant allows remains. A large revocation neither causes an election nor delays other writes."""
+"""Tests revocation by provenance (the origin of a grant) with the real command. Each bulk revocation is one log entry,
+and access that another active grant allows remains. A large revocation neither causes an election nor delays other
+writes."""
 
 import json
 import os
@@ -15,15 +16,15 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import Cluster, grpc, messages, principal
 
 DEV1, DEV2 = principal("dev1"), principal("dev2")
-MANY = int(
-    os.environ.get("LAPSE_PROVENANCE_GRANTS", "3000")
-)  # The default is more grants than a bulk revocation processes in one step.
+# The default is more grants than a bulk revocation processes in one step.
+MANY = int(os.environ.get("LAPSE_PROVENANCE_GRANTS", "3000"))
 
 
 class Provenance(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        # A leader that blocks for longer than this timeout loses leadership. A leader that only waits for a CPU does not.
+        # A leader that blocks for longer than this timeout loses leadership. A leader that only waits for a CPU does
+        # not.
         cls.cluster = Cluster(settings={"raft-election-timeout-ms": 5000})
         cls.cluster.__enter__()
 
@@ -186,7 +187,8 @@ class Provenance(unittest.TestCase):
         )
         took.sort()
         print(
-            f"\n{MANY} revoked; {len(took)} writes meanwhile, median {took[len(took) // 2] * 1e3:.1f} ms, longest {took[-1] * 1e3:.1f} ms"
+            f"\n{MANY} revoked; {len(took)} writes meanwhile, median {took[len(took) // 2] * 1e3:.1f} ms, "
+            f"longest {took[-1] * 1e3:.1f} ms"
         )
         cluster.assert_one_history()
 

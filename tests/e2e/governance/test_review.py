@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse review`, which lists candidates for recertification from the state and the audit log of a real cluster."""
+"""Tests `lapse review`, which lists candidates for recertification from the state and the audit log of a real
+cluster."""
 
 import json
 import pathlib

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests Lapse's gRPC server with a third-party client (grpcio). Usage: test_echo.py SERVER PROTO_DIR. Exits with 77 (skipped) without grpcio."""
+"""Tests Lapse's gRPC server with a third-party client (grpcio). Usage: test_echo.py SERVER PROTO_DIR. Exits with 77
+(skipped) without grpcio."""
 import subprocess
 import sys
 import tempfile

@@ -1,4 +1,5 @@
-"""Tests the JSON API with third-party programs. tests/e2e/json_clients/run.sh installs them from npm and runs this file."""
+"""Tests the JSON API with third-party programs. tests/e2e/json_clients/run.sh installs them from npm and runs this
+file."""
 
 import json
 import pathlib
@@ -12,7 +13,10 @@ sys.path.append(str(HERE.parent))
 from harness import BUILD, Cluster, generated, run
 
 MODULES = BUILD / "json-clients"
-VALIDATE = 'require("@apidevtools/swagger-parser").validate(process.argv[1]).catch(why => { console.error(why.message); process.exit(1) })'
+VALIDATE = (
+    'require("@apidevtools/swagger-parser").validate(process.argv[1]).catch(why => { console.error(why.message); '
+    "process.exit(1) })"
+)
 
 
 class Clients(unittest.TestCase):

@@ -57,8 +57,8 @@ class LoginCluster(Cluster):
         self.browser.chmod(self.browser.stat().st_mode | stat.S_IXUSR)
 
     def apply_issuer(self, issuer, /, **more):
-        """Applies the issuer document, with additional fields in JSON syntax. dev1 and dev2 already have certificates, so the operator links their
-        accounts."""
+        """Applies the issuer document, with additional fields in JSON syntax. dev1 and dev2 already have certificates,
+        so the operator links their accounts."""
         document = {
             "issuer": "corp",
             "url": issuer.url,

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests opening a restored cluster with an audit export that is newer than the backup. All access that was removed after the backup is removed
-again."""
+"""Tests opening a restored cluster with an audit export that is newer than the backup. All access that was removed
+after the backup is removed again."""
 
 import json
 import pathlib

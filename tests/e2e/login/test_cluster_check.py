@@ -96,7 +96,8 @@ class Check(unittest.TestCase):
         table = self.cluster.said("operator", "cluster", "check")
         self.assertRegex(
             table,
-            r"ok +voters +3 of 3 are available(?s:.*) 0 failed.\nNot checked: login ports.*\nNot checked: scrape targets",
+            r"ok +voters +3 of 3 are available(?s:.*) 0 failed.\nNot checked: login ports.*\nNot checked: "
+            r"scrape targets",
         )
 
     def test_a_new_cluster_lacks_an_issuer_and_a_backup_and_the_trial_does_not_count(self):

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse console --public` behind the shipped nginx configuration. Each user logs in through the browser and acts only under their own
-identity."""
+"""Tests `lapse console --public` behind the shipped nginx configuration. Each user logs in through the browser and acts
+only under their own identity."""
 
 import http.client
 import json
@@ -66,7 +66,8 @@ class Browser:
         return self.ask("POST", f"/lapse.v1.{method}", message)
 
     def begin(self, person, groups=()):
-        """Follows the login until the issuer redirects the browser back, and returns the parameters of that redirect."""
+        """Follows the login until the issuer redirects the browser back, and returns the parameters of that
+        redirect."""
         issuer = self.test.issuer
         issuer.people[person], issuer.person = {"preferred_username": person, "groups": list(groups)}, person
         reported = eventually(

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests the database passwords of a shared console, with nginx, `lapse proxy`, PostgreSQL and a psql that has nothing of Lapse.
+"""Tests the database passwords of a shared console, with nginx, `lapse proxy`, PostgreSQL and a psql that has nothing
+of Lapse.
 
 The tests read pg_stat_activity to find out whether a session was terminated."""
 
@@ -126,7 +127,8 @@ class ConnectCase(WithDatabase):
         return Laptop(self, connection["psql"], connection["password"], connection["ca_certificate"])
 
     def open_session(self, name, **fields):
-        """Logs a user in, and opens psql with a new grant. Returns the browser, the grant, the laptop and the session."""
+        """Logs a user in, and opens psql with a new grant. Returns the browser, the grant, the laptop and the
+        session."""
         browser = self.log_in(name)
         grant = self.grant(browser, **fields)
         laptop = self.laptop(self.connect(browser, grant))
@@ -364,13 +366,13 @@ class Termination(ConnectCase):
         self.assertEqual(dev.ask("POST", "/console/logout", {}), (200, {}))
         self.assert_terminated(laptop, session)
         self.assertEqual(other_session.ask("select 1"), "1")
-        self.laptop(
-            self.connect(other_browser, grant)
-        ).session()  # The grant is still active, and can have a new password.
+        # The grant is still active, and can have a new password.
+        self.laptop(self.connect(other_browser, grant)).session()
         self.assertIn("no access", laptop.psql())
 
     def test_login_that_replaces_another_terminates_its_sessions(self):
-        """A second tab completes its login late. Log out would then no longer reach the login that obtained the password."""
+        """A second tab completes its login late. Log out would then no longer reach the login that obtained the
+        password."""
         for first, second in ("tabs", "tabs"), ("before", "after"):
             with self.subTest(second):
                 dev = self.log_in(first)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A cluster whose only trust anchors are an intermediate CA and the login CA. tests/unit/net/test_tls_anchors.c covers the rules in detail."""
+"""A cluster whose only trust anchors are an intermediate CA and the login CA. tests/unit/net/test_tls_anchors.c covers
+the rules in detail."""
 
 import http.server
 import pathlib
@@ -147,9 +148,8 @@ class IntermediateCa(unittest.TestCase):
         )
         proxy = Proxy(self).start()
         self.addCleanup(proxy.stop)
-        trusted = (
-            self.cluster.dir / "libpq-ca.pem"
-        )  # Create libpq's CA file as docs/operations/intermediate-ca.md describes.
+        # Create libpq's CA file as docs/operations/intermediate-ca.md describes.
+        trusted = self.cluster.dir / "libpq-ca.pem"
         run("openssl", "x509", "-in", self.cluster.pki.dir / "ca.pem", "-addtrust", "serverAuth", "-out", trusted)
 
         def psql(name):
@@ -163,9 +163,8 @@ class IntermediateCa(unittest.TestCase):
             ).stderr
 
         eventually("the proxy has identified the operator, who has no grant", lambda: "no access" in psql("operator"))
-        self.assertRegex(
-            psql("from-sibling"), "no password supplied"
-        )  # The proxy ignores the certificate and requests a token.
+        # The proxy ignores the certificate and requests a token.
+        self.assertRegex(psql("from-sibling"), "no password supplied")
 
 
 if __name__ == "__main__":

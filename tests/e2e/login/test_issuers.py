@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests a node's requests to an OpenID provider, for logins of users and workloads.
 
-Whatever the provider does, each request has a result that determines whether the login continues. The provider is a real HTTP server. The
-node's client (node/identity/login) runs without the node, in oidc-probe."""
+Whatever the provider does, each request has a result that determines whether the login continues. The provider is a
+real HTTP server. The node's client (node/identity/login) runs without the node, in oidc-probe."""
 
 import base64
 import contextlib
@@ -257,8 +257,8 @@ class Issuers(unittest.TestCase):
             "spiffe://example.org/ci/shop/web",
         )
         self.issuer.rotate()
-        # Any client can forge a token, so an unknown key in a workload token causes a key fetch only after a delay. A user's login fetches the keys
-        # immediately.
+        # Any client can forge a token, so an unknown key in a workload token causes a key fetch only after a delay. A
+        # user's login fetches the keys immediately.
         self.check(
             node.ask("token", self.issuer, rules=rules, token=token()), "bad", "UNAUTHENTICATED", "not signed by a key"
         )
@@ -330,9 +330,7 @@ class Issuers(unittest.TestCase):
     def test_malformed_responses_end_no_login(self):
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
-        renew = lambda: node.ask(
-            "refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"
-        )  # noqa: E731
+        renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")
         self.issuer.huge = True
         self.check(renew(), "silent", "UNAVAILABLE", "too large")
         self.issuer.huge, self.issuer.status = False, 503
@@ -350,9 +348,7 @@ class Issuers(unittest.TestCase):
     def test_refusal_with_a_missing_or_unusual_error_code_ends_the_login(self):
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
-        renew = lambda: node.ask(
-            "refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"
-        )  # noqa: E731
+        renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")
         for self.issuer.status in 400, 403:
             self.check(renew(), "refused", "UNAUTHENTICATED", "log in again")
         self.issuer.status = 401  # Status 401 may mean that the cluster's client secret is wrong.
@@ -365,8 +361,8 @@ class Issuers(unittest.TestCase):
             self.check(renew(), "silent", "FAILED_PRECONDITION", "client-secret-file")
 
     def test_issuer_misconfiguration_ends_no_login(self):
-        """Covers faults in the issuer's clock, its keys and the issuer document. Unlike invalid claims that a user has chosen, these faults must
-        not end a login."""
+        """Covers faults in the issuer's clock, its keys and the issuer document. Unlike invalid claims that a user has
+        chosen, these faults must not end a login."""
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
 

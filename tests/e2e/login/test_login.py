@@ -15,12 +15,13 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+# Import this module first, because it sets the module path.
 from login_cluster import (
     Issuer,
     LoginCluster,
     Person,
     alone,
-)  # Import this module first, because it sets the module path.
+)
 
 import documents
 from harness import (
@@ -38,7 +39,7 @@ from harness import (
     messages,
     run,
     services,
-)  # noqa: F401
+)
 
 # Simulates another local user, who opens the login URL as soon as it appears on a browser's command line.
 THIEF = """
@@ -145,7 +146,8 @@ class Login(unittest.TestCase):
         self.assertIn("group:CORP%5Cdba", said("operator", "eligibility", "list"))
         policy = self.cluster.dir / "directory.yaml"
         policy.write_text(
-            f"policy: directory\nrules:\n  - {{name: r, requesters: ['group:{name}'], resources: [files/*], approval: {{automatic: true}}}}\n"
+            f"policy: directory\nrules:\n  - {{name: r, requesters: ['group:{name}'], resources: [files/*], approval: "
+            "{automatic: true}}\n"
         )
         said("operator", "policy", "apply", policy)
         self.addCleanup(said, "operator", "policy", "remove", "directory", "--last", "--reason", "a test")
@@ -192,7 +194,8 @@ rules:
         self.assertIn("approver", dba.lapse("whoami"))
         self.wait_until_due()
         self.assertIn("approver", dba.lapse("whoami"), "the certificate must have been renewed")
-        # These rules refer to more of the user's groups than a login can hold. No referenced group may be dropped silently.
+        # These rules refer to more of the user's groups than a login can hold. No referenced group may be dropped
+        # silently.
         rules = [
             {
                 "name": f"r{i}",
@@ -249,7 +252,7 @@ rules:
             self.cluster.pki.dir / "ca.pem",
             *flags,
             **more,
-        )  # noqa: E731
+        )
         with alone(), socket.create_server(("127.0.0.1", 7404)):
             self.assertIn("You are user:dev21", log_in())
             self.assertIn("port 7404 on this machine is in use", log_in("--port", 7404, code=4))
@@ -308,7 +311,10 @@ rules:
         dev.log_in("--issuer", "corp")
         certificate = next(dev.home.glob("lapse/login-*/certificate.pem"))
         # The program runs through six renewals, so that it outlives the initial certificate and its successor.
-        program = f'for i in 1 2 3 4 5 6; do was=$(cat {certificate}); while [ "$was" = "$(cat {certificate})" ]; do sleep 0.1; done; done'
+        program = (
+            f'for i in 1 2 3 4 5 6; do was=$(cat {certificate}); while [ "$was" = "$(cat {certificate})" ]; '
+            "do sleep 0.1; done; done"
+        )
         with ThreadPoolExecutor() as threads:
             done = threads.submit(
                 dev.lapse,
@@ -345,7 +351,8 @@ rules:
         self.assertNotIn("user:dba3", self.cluster.said("operator", "logins"))
 
     def test_unauthenticated_connections_neither_block_nor_end_logins(self):
-        """The provider responds slowly. Another address opens 200 connections per second, which stay idle or only start a handshake."""
+        """The provider responds slowly. Another address opens 200 connections per second, which stay idle or only start
+        a handshake."""
         dev, over, held = self.person("dev30"), threading.Event(), collections.deque(maxlen=300)
         dev.log_in("--issuer", "corp")
         self.issuer.slow_s = 0.2
@@ -398,7 +405,10 @@ rules:
         ).stdout
         issuer = {"issuer": "corp", "request": "".join(request.splitlines()[1:-1])}
         code = {"code": "made up", "code_verifier": "x" * 43, "redirect_uri": "http://127.0.0.1:7404/"}
-        head = "POST /lapse.v1.Authentication/{} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n"
+        head = (
+            "POST /lapse.v1.Authentication/{} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
+            "Content-Length: {}\r\n\r\n"
+        )
         trust, refused = ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem"), set()
 
         async def ask(address, method, body):
@@ -647,14 +657,16 @@ rules:
         )
 
     def test_restarted_pod_keeps_its_login(self):
-        """Uses the command in dist/kubernetes/web.yaml. Only the state directory and the token survive a container restart."""
+        """Uses the command in dist/kubernetes/web.yaml. Only the state directory and the token survive a container
+        restart."""
         pod = Person(self.cluster, "restarted")
         (pod.home / "token").write_text(
             self.issuer.job_token("sub-pod", repository="shop/pod", repository_owner="shop")
         )
         command = re.search(r"- \|\n(.*?)startupProbe", (ROOT / "dist/kubernetes/web.yaml").read_text(), re.S)[1]
         for there, here in {
-            "lapse login login.example.com": f"{LAPSE} login 127.0.0.1:{self.cluster.login_ports[0]} --issuer ci --trust {self.cluster.pki.dir}/ca.pem",
+            "lapse login login.example.com": f"{LAPSE} login 127.0.0.1:{self.cluster.login_ports[0]} --issuer ci "
+            f"--trust {self.cluster.pki.dir}/ca.pem",
             "/run/secrets/lapse/token": f"{pod.home}/token",
             "sleep 300": "break",
             "sleep 5": "exit 1",
@@ -668,9 +680,8 @@ rules:
             )
             logins += pod.lapse("logins", "--output", "id").splitlines()
         state = next(pod.home.glob("lapse/login-*"))
-        (state / "key.pem").rename(
-            state / "key.new.pem"
-        )  # Simulates a container that was killed before the first response arrived.
+        # Simulates a container that was killed before the first response arrived.
+        (state / "key.pem").rename(state / "key.new.pem")
         (state / "login.json").unlink()
         self.assertIn(
             "You are spiffe://example.org/ci/shop/pod", run("sh", "-c", command, env=pod.environment()).stdout

@@ -271,8 +271,8 @@ class Failover(unittest.TestCase):
         self.assertIn("user:dev1", renew(self.dev))
         self.restart_victim()
 
-        # If the provider rejects the reused refresh token, no certificate is issued, the login is not terminated, and the token is not presented
-        # again.
+        # If the provider rejects the reused refresh token, no certificate is issued, the login is not terminated, and
+        # the token is not presented again.
         certificate = login_file(self.dev, "certificate.pem").read_text()
         self.issuer.meanwhile = self.kill_calling_node
         self.assertIn("after a renewal was interrupted; log in again", renew(self.dev, code=EXIT_UNAUTHENTICATED))

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Rotates certificates and CAs as docs/operations/certificates.md describes, while users log in. No user is locked out, and no node is restarted."""
+"""Rotates certificates and CAs as docs/operations/certificates.md describes, while users log in. No user is locked out,
+and no node is restarted."""
 
 import shutil
 import unittest
@@ -13,8 +14,8 @@ PAGE = "docs/operations/certificates.md"
 # Substitutes for the commands that the page runs on other machines. Each machine is a directory in this test.
 REMOTE = {
     "scp": 'to=${@: -1}; cp "${@:1:$#-1}" "$MACHINES/${to%%:*}${to#*:}"',
-    # Installs the files that a plan's run.sh puts on the machines, with new keys for `renew`. tests/machines/test_runbooks.sh follows the page with
-    # the real run.sh.
+    # Installs the files that a plan's run.sh puts on the machines, with new keys for `renew`.
+    # tests/machines/test_runbooks.sh follows the page with the real run.sh.
     "run.sh": """set -e
         put() { cp pki/$1 "$MACHINES/$2/etc/lapse/$3"; }
         for id in 1 2 3; do
@@ -71,7 +72,8 @@ class Company(LoginCluster):
                 shutil.copy(self.pki.dir / here, self.machine(f"lapse{node.id}") / there)
 
     def follow(self, heading, *steps, page=PAGE):
-        """Runs the commands in the given code blocks of the section, counted from 1. Runs all blocks if none is given."""
+        """Runs the commands in the given code blocks of the section, counted from 1. Runs all blocks if none is
+        given."""
         environment = self.environment("operator")
         environment |= {"MACHINES": str(self.dir / "machines"), "PATH": f"{self.dir}/bin:{environment['PATH']}"}
         for i, block in enumerate(documents.blocks(page, heading=heading), 1):
@@ -110,7 +112,8 @@ class Renewal(unittest.TestCase):
         return next(person.home.rglob("certificate.pem")).parent
 
     def wait_given(self, cluster, *expected):
-        """Waits until a login at any node returns these CA certificates and a certificate from that node's current signer."""
+        """Waits until a login at any node returns these CA certificates and a certificate from that node's current
+        signer."""
         for node in cluster.nodes:
 
             def attempt():

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Runs the commands of docs/guides/single-sign-on.md with a test provider, from creating a CA to the first login and the incident procedures."""
+"""Runs the commands of docs/guides/single-sign-on.md with a test provider, from creating a CA to the first login and
+the incident procedures."""
 
 import pathlib
 import sys
@@ -71,9 +72,8 @@ class Tutorial(unittest.TestCase):
             reader.does("lapse cluster roles set")
         for name in "github.yaml", "kubernetes.yaml":
             (reader.work / name).write_text(documents.block(PAGE, f"issuer: {name.removesuffix('.yaml')}"))
-            reader.shell(
-                "operator", f"lapse issuer apply {name} --yes"
-            )  # The providers of these issuers are not reachable from the test.
+            # The providers of these issuers are not reachable from the test.
+            reader.shell("operator", f"lapse issuer apply {name} --yes")
 
     def person(self, command, name="dev1", code=0):
         """Runs the command as a user who has only the `lapse` program and no configuration."""

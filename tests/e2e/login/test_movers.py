@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests movers. When a user leaves a group at the provider, a real enforcement point closes the user's connection. When many users leave, an
-operator must confirm the revocations first."""
+"""Tests movers. When a user leaves a group at the provider, a real enforcement point closes the user's connection. When
+many users leave, an operator must confirm the revocations first."""
 
 import json
 import signal
@@ -45,8 +45,10 @@ class Movers(unittest.TestCase):
         agent_port, self.port = free_ports(2)
         certificate, key, ca = cluster.pki.files("proxy1")
         (cluster.dir / "agent.conf").write_text(
-            f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
-            f"[point]\nid = orders\nscope = db/*\nlease-ms = 60000\ntermination = sessions\nstate-directory = {cluster.dir}/agent\n"
+            f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca}\n"
+            "[point]\nid = orders\nscope = db/*\nlease-ms = 60000\ntermination = sessions\n"
+            f"state-directory = {cluster.dir}/agent\n"
             f"[http]\nlisten = 127.0.0.1:{agent_port}\n"
         )
         self.addCleanup(

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests the user who is responsible for an AI agent. The agent's token identifies that user, who is notified and can stop the agent's task. The
-evidence shows the task as one timeline."""
+"""Tests the user who is responsible for an AI agent. The agent's token identifies that user, who is notified and can
+stop the agent's task. The evidence shows the task as one timeline."""
 
 import json
 import pathlib
@@ -44,7 +44,8 @@ POLICY = {
 
 class Responsible(unittest.TestCase):
     def setUp(self):
-        # Each test has its own cluster. A chat message that combines the events of several tests would count some events without describing them.
+        # Each test has its own cluster. A chat message that combines the events of several tests would count some
+        # events without describing them.
         self.issuer, self.receiver, self.cluster = self.enterContext(Issuer()), Receiver(), LoginCluster()
         self.addCleanup(self.receiver.close)
         hooks = self.cluster.dir / "webhooks.conf"

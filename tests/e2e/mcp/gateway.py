@@ -1,4 +1,5 @@
-"""Test helpers: `lapse mcp` in front of an HTTP server, and a raw client that sends requests that no official client would send."""
+"""Test helpers: `lapse mcp` in front of an HTTP server, and a raw client that sends requests that no official client
+would send."""
 
 import contextlib
 import http.client
@@ -29,8 +30,8 @@ INITIALIZE = {
 
 
 class Gateway:
-    """A gateway for the server `name`. `to` is a URL, or a command as a list. `more` has additional lines for the configuration file. The cluster
-    needs LONG_LEASES, unless `lease_ms` is short."""
+    """A gateway for the server `name`. `to` is a URL, or a command as a list. `more` has additional lines for the
+    configuration file. The cluster needs LONG_LEASES, unless `lease_ms` is short."""
 
     def __init__(self, cluster, name, to, tls=False, more="", lease_ms=60000):
         self.cluster, self.name = cluster, name
@@ -42,8 +43,10 @@ class Gateway:
         certificate, key, ca = cluster.pki.files(f"mcp-{name}" if tls else "proxy1")
         url, self.command = (f"url = {to}\n", []) if isinstance(to, str) else ("", ["--", *to])
         self.file.write_text(
-            f"[cluster]\nendpoints = {','.join(node.endpoint for node in cluster.nodes)}\ncertificate = {certificate}\nkey = {key}\n"
-            f"ca-file = {ca}\n[point]\nid = mcp-{name}\nlease-ms = {lease_ms}\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n"
+            f"[cluster]\nendpoints = {','.join(node.endpoint for node in cluster.nodes)}\n"
+            f"certificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca}\n[point]\nid = mcp-{name}\nlease-ms = {lease_ms}\n[metrics]\n"
+            f"listen = 127.0.0.1:{self.metrics_port}\n"
             f"[server]\nname = {name}\n{url}[agents]\nlisten = {self.url.removesuffix('/mcp')}\n{more}"
         )
 
@@ -104,8 +107,8 @@ class Gateway:
 
 
 class Raw:
-    """An HTTP client that opens one connection per request. `begin` and `post` send a message unchanged. `request` builds a message of the old
-    protocol version, and `new` builds one of the new version."""
+    """An HTTP client that opens one connection per request. `begin` and `post` send a message unchanged. `request`
+    builds a message of the old protocol version, and `new` builds one of the new version."""
 
     def __init__(self, gateway, token):
         self.port, self.headers, self.ids = (
@@ -131,7 +134,8 @@ class Raw:
 
     @staticmethod
     def finish(connection):
-        """Returns the response, with its `text`, all its `messages`, and the `result` and `error` of the last message."""
+        """Returns the response, with its `text`, all its `messages`, and the `result` and `error` of the last
+        message."""
         response = connection.getresponse()
         response.text = response.read().decode()
         connection.close()

@@ -1,4 +1,5 @@
-"""Runs the official MCP servers and clients from npm for tests. Import this module first, because it sets the module path.
+"""Runs the official MCP servers and clients from npm for tests. Import this module first, because it sets the module
+path.
 
     with Server(directory) as server, Agents() as agents:
         agent = agents.connect("old", url=server.url("old"), token="lps_...")
@@ -6,7 +7,8 @@
         server.wait("began", tag="a")
         assert text_of(agent.call("echo", tag="hello")) == "hello"
 
-The packages are fetched once per build directory. Without a network, the test exits with 77 (skipped). server.mjs lists the tools."""
+The packages are fetched once per build directory. Without a network, the test exits with 77 (skipped). server.mjs lists
+the tools."""
 
 import collections
 import concurrent.futures
@@ -27,7 +29,8 @@ from harness import BUILD, WAIT_TIMEOUT_S, ROOT, eventually, free_ports  # noqa:
 PACKAGES = [
     f"@modelcontextprotocol/{name}" for name in ("client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3")
 ] + ["zod@4", "undici@6"]
-# The clients are SDK release 1, release 2 with its default (old) protocol version, and release 2 with protocol version 2026-07-28.
+# The clients are SDK release 1, release 2 with its default (old) protocol version, and release 2 with protocol version
+# 2026-07-28.
 CLIENTS = "1.x", "old", "new"
 NODE_FLAGS = []  # Options for Node.js. A test may add options before it starts any process.
 FOR_NODE_18 = [
@@ -55,8 +58,8 @@ def fetch(name, packages):
 
 @functools.cache
 def node(script):
-    """Returns the command that runs a script of this directory. Node.js resolves packages relative to a script, so the script is linked into the
-    package directory."""
+    """Returns the command that runs a script of this directory. Node.js resolves packages relative to a script, so the
+    script is linked into the package directory."""
     link = fetch("mcp-peers", PACKAGES) / script
     with contextlib.suppress(FileExistsError):
         link.symlink_to(HERE / script)
@@ -65,9 +68,8 @@ def node(script):
     return ["node", "--preserve-symlinks-main", *FOR_NODE_18 * is_18, *NODE_FLAGS, str(link)]
 
 
-fetch(
-    "mcp-peers", PACKAGES
-)  # Fetch at import time, so that a missing network skips the file instead of failing its first test.
+# Fetch at import time, so that a missing network skips the file instead of failing its first test.
+fetch("mcp-peers", PACKAGES)
 
 
 def text_of(result):
@@ -81,8 +83,8 @@ def is_alive(pid):
 
 
 class Server:
-    """As a context manager, runs one MCP server process that serves HTTP. Otherwise, only reads the journal (the event log that the test server
-    writes) of the processes that `command` starts."""
+    """As a context manager, runs one MCP server process that serves HTTP. Otherwise, only reads the journal (the event
+    log that the test server writes) of the processes that `command` starts."""
 
     def __init__(self, directory, name="server"):
         self.journal = pathlib.Path(directory) / f"{name}.journal"
@@ -103,8 +105,8 @@ class Server:
         self.process.wait()
 
     def url(self, kind):
-        """Returns a server URL. "new" is release 2 with all versions, "old" is release 1 with sessions, and "plain" is release 1 without sessions
-        and with JSON responses."""
+        """Returns a server URL. "new" is release 2 with all versions, "old" is release 1 with sessions, and "plain" is
+        release 1 without sessions and with JSON responses."""
         return f"http://127.0.0.1:{self.port}/{kind}"
 
     def command(self, kind):
@@ -112,8 +114,9 @@ class Server:
         return [*node("server.mjs"), str(self.journal), kind]
 
     def events(self, event, **fields):
-        """Returns the journal's events of one type: "began", "cancelled", "ended" (tool, tag), "read", "prompted", "http" (method, path, headers)
-        or "started". Each event has a `pid`, and a timestamp `at` on the clock of time.monotonic()."""
+        """Returns the journal's events of one type: "began", "cancelled", "ended" (tool, tag), "read", "prompted",
+        "http" (method, path, headers) or "started". Each event has a `pid`, and a timestamp `at` on the clock of
+        time.monotonic()."""
         whole_lines = self.journal.read_text().split("\n")[:-1]
         return [
             each for each in map(json.loads, whole_lines) if each["event"] == event and fields.items() <= each.items()
@@ -181,8 +184,8 @@ class Agents:
         return future
 
     def connect(self, version, url=None, token=None, headers=None, tls=None, command=None, env=None):
-        """Connects a new agent. `version` is one of CLIENTS. For HTTP, pass `url` with a bearer `token` or with `tls` = {"ca": FILE, "cert": FILE,
-        "key": FILE}. For stdio, pass the server's `command` and `env`."""
+        """Connects a new agent. `version` is one of CLIENTS. For HTTP, pass `url` with a bearer `token` or with `tls` =
+        {"ca": FILE, "cert": FILE, "key": FILE}. For stdio, pass the server's `command` and `env`."""
         agent = Agent(self, f"agent{next(self.numbers)}")
         headers = (headers or {}) | ({"Authorization": f"Bearer {token}"} if token else {})
         agent.connected = self.order(
@@ -192,8 +195,8 @@ class Agents:
 
 
 class Agent:
-    """One connected client. `connected` has the protocol version, the session ID and the PID of the command. `heard` lists the notifications and
-    client errors."""
+    """One connected client. `connected` has the protocol version, the session ID and the PID of the command. `heard`
+    lists the notifications and client errors."""
 
     def __init__(self, agents, name):
         self.agents, self.name, self.heard = agents, name, agents.heard[name]

@@ -1,7 +1,8 @@
 """Usage: plain_server.py DIRECTORY
 
-A small MCP server over standard input, for tests that start many servers or need exact control over the JSON. It appends its pid to
-DIRECTORY/started, and the name of each called tool to DIRECTORY/calls. Its list has one tool on each page."""
+A small MCP server over standard input, for tests that start many servers or need exact control over the JSON. It
+appends its pid to DIRECTORY/started, and the name of each called tool to DIRECTORY/calls. Its list has one tool on each
+page."""
 
 import json
 import os

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests which tools an AI agent may call through `lapse mcp`, and how it obtains missing grants. The server's journal shows whether a tool has
-run."""
+"""Tests which tools an AI agent may call through `lapse mcp`, and how it obtains missing grants. The server's journal
+shows whether a tool has run."""
 
 import contextlib
 import itertools

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse mcp -- COMMAND` and the recorded outcome of each tool call. The server's journal and the process table show whether a call has
-ended."""
+"""Tests `lapse mcp -- COMMAND` and the recorded outcome of each tool call. The server's journal and the process table
+show whether a call has ended."""
 
 import contextlib
 import itertools
@@ -80,13 +80,16 @@ def checks_of(grant):
 
 class Command(unittest.TestCase):
     def prepare(self, name, kind="old", lease_ms=50000, point=""):
-        """The server is started through a shell, as npx does. It leaves a process in another session that ignores SIGTERM."""
+        """The server is started through a shell, as npx does. It leaves a process in another session that ignores
+        SIGTERM."""
         self.server, self.left = Server(cluster.dir, name), cluster.dir / f"{name}.left"
         certificate, key, ca = cluster.pki.files("proxy1")
         self.file = cluster.dir / f"{name}.conf"
         self.file.write_text(
-            f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
-            f"[point]\nid = {name}\nlease-ms = {lease_ms}\n{point}state-directory = {cluster.dir / name}\n[log]\nlevel = error\n"
+            f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca}\n"
+            f"[point]\nid = {name}\nlease-ms = {lease_ms}\n{point}state-directory = {cluster.dir / name}\n[log]\n"
+            "level = error\n"
             f"[server]\nname = {name}\n[access]\nrequests = no\n"
         )
         self.shell = [
@@ -177,7 +180,8 @@ class Command(unittest.TestCase):
                 eventually("the supervisor has terminated the server", lambda: not self.alive())
 
     def start_kept_call(self, name, tool, point=""):
-        """Returns a gateway that lets tool calls continue after its lease expires, and that has one call in progress."""
+        """Returns a gateway that lets tool calls continue after its lease expires, and that has one call in
+        progress."""
         self.prepare(name, lease_ms=2000, point=f"terminate-when-stale = no\n{point}")
         gateway, _ = self.start()
 
@@ -206,7 +210,8 @@ class Command(unittest.TestCase):
         eventually("the supervisor has terminated the server at the maximum", lambda: not self.alive())
 
         self.prepare("deadline", lease_ms=50000, point="terminate-when-stale = no\n")
-        # The gateway and its server must start before the deadline. Each retry allows more time, because a busy machine starts them slowly.
+        # The gateway and its server must start before the deadline. Each retry allows more time, because a busy machine
+        # starts them slowly.
         durations_ms = itertools.chain((5000, 10_000, 20_000), itertools.repeat(40_000))
 
         def start_short_call():
@@ -258,7 +263,8 @@ class Command(unittest.TestCase):
         gateway, supervisors = self.start_stubborn_call()
         for pid in *supervisors, gateway.pid:
             kill(pid, signal.SIGSTOP)
-        # A paused gateway keeps its instance number reserved, so the test gives the same ID to a gateway that listens on a port.
+        # A paused gateway keeps its instance number reserved, so the test gives the same ID to a gateway that listens
+        # on a port.
         elsewhere = Gateway(cluster, "paused", self.shell)
         elsewhere.file.write_text(
             elsewhere.file.read_text().replace(
@@ -305,7 +311,8 @@ class Command(unittest.TestCase):
         eventually("the successor resolves the exposure", lambda: not cluster.exposures("three-1"))
 
     def enter_new_cgroup(self):
-        """Makes self.command run in a cgroup of its own, as in a systemd unit. Returns None where this user cannot create one."""
+        """Makes self.command run in a cgroup of its own, as in a systemd unit. Returns None where this user cannot
+        create one."""
         own = pathlib.Path("/proc/self/cgroup").read_text().rpartition("0::/")[2].strip()
         for root in pathlib.Path("/sys/fs/cgroup"), pathlib.Path("/sys/fs/cgroup/unified"):
             if (root / "cgroup.controllers").exists() and os.access(root / own, os.W_OK):
@@ -327,9 +334,8 @@ class Command(unittest.TestCase):
         gateway, _ = self.start()
         pid = self.server.events("started")[0]["pid"]
         os.kill(pid, signal.SIGSTOP)
-        self.say(
-            "tools/call", name="drop_db", arguments={"more": "x" * 500_000}
-        )  # The request exceeds the capacity of a pipe.
+        # The request exceeds the capacity of a pipe.
+        self.say("tools/call", name="drop_db", arguments={"more": "x" * 500_000})
         eventually("the call is listed", lambda: "drop_db" in cluster.lapse("dev1", "sessions").stdout)
         revoke(grant, 0)
         os.kill(pid, signal.SIGCONT)

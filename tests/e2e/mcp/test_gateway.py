@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse mcp --to URL` between the official clients and servers, with old and new protocol versions. The server's journal shows whether a
-tool has run."""
+"""Tests `lapse mcp --to URL` between the official clients and servers, with old and new protocol versions. The server's
+journal shows whether a tool has run."""
 
 import base64
 import contextlib
@@ -183,9 +183,8 @@ class Ending(unittest.TestCase):
             returned = time.monotonic()
             wake.join()
             self.assertEqual(Raw(gateways[kind], gateways[kind].token()[1]).initialize().request("ping").result, {})
-            if (
-                returned - requested < 5
-            ):  # A slower revocation means that the gateway timed out, which can happen on a busy machine.
+            # A slower revocation means that the gateway timed out, which can happen on a busy machine.
+            if returned - requested < 5:
                 self.assertEqual([each for each in server.events("began", tag=tag) if each["at"] > returned], [])
             eventually(
                 "all started calls are cancelled",
@@ -356,9 +355,8 @@ class Refusing(unittest.TestCase):
         self.assertEqual(
             self.old.post({"jsonrpc": "2.0", "method": "tools/call", "params": {"name": "drop_db"}}).status, 202
         )
-        self.assertEqual(
-            self.old.post({"jsonrpc": "2.0", "id": 0, "result": {}}).status, 202
-        )  # This responds to a request that the server never sent.
+        # This responds to a request that the server never sent.
+        self.assertEqual(self.old.post({"jsonrpc": "2.0", "id": 0, "result": {}}).status, 202)
         self.assertEqual(self.old.request("ping").result, {})
         self.assertEqual(len(server.events("http", method="POST")), posts + 1)
 
@@ -395,7 +393,9 @@ class Refusing(unittest.TestCase):
         self.assertEqual(self.old.request("ping").status, 404)
 
     def test_broken_http_ends_its_connection_and_nothing_else(self):
-        head = f"POST /mcp HTTP/1.1\r\nAuthorization: Bearer {self.tokens['old']}\r\nContent-Type: application/json\r\n".encode()
+        head = (
+            f"POST /mcp HTTP/1.1\r\nAuthorization: Bearer {self.tokens['old']}\r\nContent-Type: application/json\r\n"
+        ).encode()
         ping = json.dumps(self.old.message("ping")).encode()
         chunked = b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n" % (len(ping), ping)
         for sent in (
@@ -439,7 +439,8 @@ class Limits(unittest.TestCase):
             self.assertEqual([text_of(Raw.finish(call).result) for call in calls], ["done greedy"] * 2)
 
     def test_client_that_pipelines_requests_is_disconnected(self):
-        """If it were not disconnected, the client could fill the gateway's memory with short responses, which count against no limit."""
+        """If it were not disconnected, the client could fill the gateway's memory with short responses, which count
+        against no limit."""
         gateway = gateways["plain"]
         raw = Raw(gateway, gateway.token()[1])
         with contextlib.closing(raw.begin(call_of(raw, "large", bytes=12_000_000))) as connection:
@@ -478,7 +479,8 @@ class Limits(unittest.TestCase):
 
 class Certificates(unittest.TestCase):
     def test_certificate_authenticates_until_it_is_locked_or_revoked(self):
-        # This gateway has its own copy of the CA files, because a change to the shared files would make the other gateways reconnect.
+        # This gateway has its own copy of the CA files, because a change to the shared files would make the other
+        # gateways reconnect.
         gateway, own = Gateway(cluster, "tls", server.url("new"), tls=True, more=NO_REQUESTS), cluster.pki.copy(
             cluster.dir / "own-pki"
         )
@@ -517,7 +519,8 @@ class Certificates(unittest.TestCase):
 
 
 class ScriptedServer(http.server.BaseHTTPRequestHandler):
-    """A scripted server for behavior that no official server has. The test reads each request from `requests` and writes the response bytes."""
+    """A scripted server for behavior that no official server has. The test reads each request from `requests` and
+    writes the response bytes."""
 
     def do_POST(self):
         self.message, self.over = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), threading.Event()
@@ -704,7 +707,8 @@ class OddServers(unittest.TestCase):
         )
 
     def test_server_request_with_an_invalid_id_is_dropped(self):
-        """The response would repeat the ID, and a long list of numbers can outgrow any buffer when it is serialized again."""
+        """The response would repeat the ID, and a long list of numbers can outgrow any buffer when it is serialized
+        again."""
         connection, request = self.send(call_of(self.raw, "echo"))
         request.events().event(id=[0.1], method="elicitation/create")
         request.event(id=request.message["id"], result={})

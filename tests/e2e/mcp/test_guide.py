@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Types the first section of docs/guides/ai-agents.md into one shell.
 
-Only the directory and the ports differ from the guide, and the short run uses the packages in the build directory. The process table shows
-whether the server is still running."""
+Only the directory and the ports differ from the guide, and the short run uses the packages in the build directory. The
+process table shows whether the server is still running."""
 
 import contextlib
 import os

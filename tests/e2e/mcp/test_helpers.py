@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Revokes a task with 50 helper AI agents and 200 tool calls in progress, right after the cluster's leader is killed.
 
-The clients and servers are the official ones, with old and new protocol versions. The servers' journal and the process table show which calls
-started and ended."""
+The clients and servers are the official ones, with old and new protocol versions. The servers' journal and the process
+table show which calls started and ended."""
 
 import collections
 import concurrent.futures
@@ -24,12 +24,13 @@ HELPERS, CALLS = 50, 200
 NAMES = {name: f"agent/{name}" for name in ("url", "command")}
 USERS.update(NAMES)
 ROLES.update({name: ["requester"] for name in NAMES})
+# These flags save a third of the CPU time.
 NODE_FLAGS += [
     "--max-lazy",
     "--no-opt",
     "--single-threaded",
     "--max-semi-space-size=64",
-]  # These flags save a third of the CPU time.
+]
 NOT_ENDED = 7
 CLOCKS_DIFFER_MS = 1000  # The tolerated difference between cluster time (across a leader change) and a gateway's clock.
 POLICY = """
@@ -54,8 +55,8 @@ def setUpModule():
 
 
 def begin_task(agent, task_gateways, helpers):
-    """Starts a task, and returns its ID and the client of each helper. Client and server versions alternate, so that every combination occurs. The
-    gateway requests the grants for the tools."""
+    """Starts a task, and returns its ID and the client of each helper. Client and server versions alternate, so that
+    every combination occurs. The gateway requests the grants for the tools."""
 
     def request(subject, resource, action):
         return cluster.grants(
@@ -151,7 +152,8 @@ class Helpers(unittest.TestCase):
         for each in report:
             self.assertTrue(0 <= each["after_ms"] <= (answered_at - asked_at) * 1000 + CLOCKS_DIFFER_MS, each)
 
-        # A server may start a call some time after reading it. In that case the revocation must have listed the call and must not have succeeded.
+        # A server may start a call some time after reading it. In that case the revocation must have listed the call
+        # and must not have succeeded.
         late = [each["tag"] for each in server.events("began") if each["at"] > answered_at]
         self.assertLessEqual(set(late), {f"{agent}-more"})
         self.assertLessEqual(
@@ -184,7 +186,8 @@ class Helpers(unittest.TestCase):
         )
 
     def test_G5_command_server_calls_are_terminated_and_none_starts_afterwards(self):
-        """When the leader is killed, the gateways of the previous test may report their failures again. Those reports must not affect this test."""
+        """When the leader is killed, the gateways of the previous test may report their failures again. Those reports
+        must not affect this test."""
         started = Server(cluster.dir, "started")
         task_gateways = [
             self.enterContext(Gateway(cluster, f"{kind}-command", started.command(kind))) for kind in ("new", "old")

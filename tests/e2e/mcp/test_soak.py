@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The official MCP clients work for five minutes with the official `filesystem` and `everything` servers, under grants of ten seconds.
-No call may fail, and no server may outlive its client. LAPSE_MCP_SECONDS changes the duration."""
+"""The official MCP clients work for five minutes with the official `filesystem` and `everything` servers, under grants
+of ten seconds. No call may fail, and no server may outlive its client. LAPSE_MCP_SECONDS changes the duration."""
 
 import collections
 import concurrent.futures
@@ -26,7 +26,8 @@ PATHS = (
 
 
 def file_calls(directory):
-    """Yields (tool, arguments, expected text). The pauses between calls vary, so that calls start at all times of a grant."""
+    """Yields (tool, arguments, expected text). The pauses between calls vary, so that calls start at all times of a
+    grant."""
     first, second = str(directory / "first"), str(directory / "second")
     for i in itertools.count():
         yield "write_file", {"path": first, "content": f"round {i}"}, "Successfully wrote"
@@ -68,7 +69,8 @@ class Soak(unittest.TestCase):
         )
 
     def connect(self, agents, gateway, version):
-        """Starts a task. One client of each gateway presents its certificate, and the others present the task's token."""
+        """Starts a task. One client of each gateway presents its certificate, and the others present the task's
+        token."""
         user = f"{gateway.name}-{CLIENTS.index(version)}"
         self.cluster.pki.issue(user, f"agent/{user}")
         certificate, key, ca = self.cluster.pki.files(user)

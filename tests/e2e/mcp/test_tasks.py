@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests tasks under the policy of docs/guides/ai-agents.md, with a real cluster, gateway and server. The server's journal shows whether a tool has
-run."""
+"""Tests tasks under the policy of docs/guides/ai-agents.md, with a real cluster, gateway and server. The server's
+journal shows whether a tool has run."""
 
 import concurrent.futures
 import contextlib
@@ -24,7 +24,10 @@ def setUpModule():
     unittest.addModuleCleanup(stack.close)
     cluster = stack.enter_context(Cluster(settings=LONG_LEASES))
     (policy,) = documents.blocks("docs/guides/ai-agents.md", "yaml", "## Tasks")
-    policy += "  - {name: helpers, requesters: [spiffe://example.org/helper/*], resources: [mcp/db/*], actions: [connect], approval: {automatic: true}, in_task: true}\n"
+    policy += (
+        "  - {name: helpers, requesters: [spiffe://example.org/helper/*], resources: [mcp/db/*], actions: [connect], "
+        "approval: {automatic: true}, in_task: true}\n"
+    )
     (cluster.dir / "tasks.yaml").write_text(policy)
     cluster.lapse("operator", "policy", "apply", cluster.dir / "tasks.yaml")
     server = stack.enter_context(Server(cluster.dir))

@@ -112,7 +112,8 @@ class Queue(Pages):
         presses = oncall.browser.execute_script("return presses")
         took = [press["ms"] for press in presses]
         print(
-            f"{len(took)} keys with 500 requests: drawn after {statistics.median(took):.0f} ms, {max(took):.0f} at most; "
+            f"{len(took)} keys with 500 requests: drawn after {statistics.median(took):.0f} ms, "
+            f"{max(took):.0f} at most; "
             f"{statistics.median(work):.0f} ms of CPU time, {max(work):.0f} at most"
         )
         self.assertEqual(
@@ -179,7 +180,8 @@ class Queue(Pages):
         oncall.sees("Request", "The request covers everything below db/prod/")
 
     def test_no_click_or_key_decides_an_unintended_request(self):
-        """Other users decide and add requests, so the list changes under a pointer or keyboard focus that does not move."""
+        """Other users decide and add requests, so the list changes under a pointer or keyboard focus that does not
+        move."""
         cluster = self.cluster_of(1)
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["approver"]})
         grants = {name: self.asks(cluster, name) for name in "abcdef"}
@@ -189,9 +191,8 @@ class Queue(Pages):
         does().move_to_element(oncall.finds("Approve")).double_click().perform()
         oncall.sees("5 decisions to make")
         does().click().send_keys("a", Keys.ENTER, Keys.SPACE).perform()
-        does().send_keys(
-            "j", "dada", "c", "no, use the replica", Keys.ENTER, Keys.TAB, Keys.ENTER
-        ).perform()  # Letter keys alone must not decide a request.
+        # Letter keys alone must not decide a request.
+        does().send_keys("j", "dada", "c", "no, use the replica", Keys.ENTER, Keys.TAB, Keys.ENTER).perform()
         oncall.sees("4 decisions to make")
         does().send_keys("ja").perform()
         does().move_to_element(oncall.finds("Approve")).perform()

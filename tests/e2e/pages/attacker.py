@@ -1,5 +1,5 @@
-"""An attacker's page on another origin. It tries every lapse.v1 call and every console endpoint, with every kind of request that a browser can
-send."""
+"""An attacker's page on another origin. It tries every lapse.v1 call and every console endpoint, with every kind of
+request that a browser can send."""
 
 import http.server
 import json
@@ -50,8 +50,8 @@ def every_call():
 
 
 class AttackerPage:
-    """`console` is the console's address. Calls that need a grant use the given one. `certificate` is (certificate, key, CA file) for serving the
-    page over HTTPS."""
+    """`console` is the console's address. Calls that need a grant use the given one. `certificate` is (certificate,
+    key, CA file) for serving the page over HTTPS."""
 
     def __init__(self, console, grant_id, certificate=None):
         worth_it = {
@@ -93,7 +93,8 @@ class AttackerPage:
         return self
 
     def open_in(self, browser):
-        """Opens the page in a user's browser, which attaches its credentials as usual. Returns the responses that the page could read."""
+        """Opens the page in a user's browser, which attaches its credentials as usual. Returns the responses that the
+        page could read."""
         browser.switch_to.new_window("tab")
         browser.get(self.address)
         tried = eventually(

@@ -33,8 +33,8 @@ def write_policy(cluster, policy):
 
 class Accessible(unittest.TestCase):
     def nothing_serious(self, visitor, page):
-        """Asserts that axe-core finds no serious violation on the open page, in light and dark mode and in a wide and a narrow window. The page
-        must also fit the width of the window."""
+        """Asserts that axe-core finds no serious violation on the open page, in light and dark mode and in a wide and a
+        narrow window. The page must also fit the width of the window."""
         eventually(
             "the page has loaded",
             lambda: visitor.browser.execute_script(
@@ -45,7 +45,8 @@ class Accessible(unittest.TestCase):
         for size, dark in ((WIDE, False), (WIDE, True), (NARROW, False), (NARROW, True)):
             visitor.look(size, dark)
             found = visitor.browser.execute_async_script(
-                "axe.run(document, {resultTypes: ['violations']}).then(found => arguments[0](JSON.stringify(found.violations)))"
+                "axe.run(document, {resultTypes: ['violations']}).then(found => "
+                "arguments[0](JSON.stringify(found.violations)))"
             )
             if PICTURES:
                 name = re.sub(r"\W+", "-", re.sub(r"[0-9A-Z]{26}", "id", page)).strip("-") or "my-access"

@@ -31,7 +31,10 @@ class Connect(WithDatabase, Accessible):
 
     def copy(self, visitor, start):
         """Presses the Copy button of the text that begins with `start`, and returns the content of the clipboard."""
-        find = "return [...document.querySelectorAll('dialog .command')].find(it => it.innerText.startsWith(arguments[0]))?.querySelector('button')"
+        find = (
+            "return [...document.querySelectorAll('dialog .command')].find(it => "
+            "it.innerText.startsWith(arguments[0]))?.querySelector('button')"
+        )
         visitor.browser.execute_cdp_cmd(
             "Browser.grantPermissions", {"permissions": ["clipboardReadWrite", "clipboardSanitizedWrite"]}
         )
@@ -95,7 +98,8 @@ class Connect(WithDatabase, Accessible):
 
     def test_logout_warns_if_the_console_has_lost_the_login(self):
         dev = self.log_in("dev5")
-        # Omit the cookie only from the logout. After a real restart, the page could show the login form before the button is pressed.
+        # Omit the cookie only from the logout. After a real restart, the page could show the login form before the
+        # button is pressed.
         dev.browser.execute_script(
             """const send = fetch;
           window.fetch = (path, options) => send(path, path === '/console/logout' ? { ...options, credentials: 'omit' } : options)"""

@@ -14,8 +14,8 @@ new MutationObserver(() => { if (document.body.textContent.includes(words)) seen
 
 class Outages(Pages):
     def within(self, limit_s, visitor, words, cause):
-        """Asserts that the page shows `words` within `limit_s` seconds after `cause` returns. A busy machine gets more time, but far less than the
-        timeout of an API call."""
+        """Asserts that the page shows `words` within `limit_s` seconds after `cause` returns. A busy machine gets more
+        time, but far less than the timeout of an API call."""
         visitor.browser.execute_script(NOTE, words)
         cause()
         began = time.time()

@@ -72,7 +72,10 @@ CUT_WORDS = r"""return [...document.querySelectorAll('th, td')].map(cell => cell
     return new Set([...range.getClientRects()].map(part => part.top)).size > 1;
   }).map(String))"""
 # Makes the cluster appear to list no grants, as it does an hour after they have ended.
-HIDE_GRANTS = "const ask = fetch; fetch = (path, ...more) => (path.endsWith('Grants/List') ? Promise.resolve(new Response('{}')) : ask(path, ...more))"
+HIDE_GRANTS = (
+    "const ask = fetch; fetch = (path, ...more) => (path.endsWith('Grants/List') ? Promise.resolve(new Response('{}')) "
+    ": ask(path, ...more))"
+)
 
 # Makes the first event stream resume from an event ID that the cluster never issued. Records where each stream starts.
 GAP = """const ask = fetch; window.streams = []; fetch = (path, options) => {
@@ -262,7 +265,10 @@ class Access(Pages):
         self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
         cluster.said("operator", "lifecycle", "set", "--movers", 1)
         policy = cluster.dir / "held.yaml"
-        text = "policy: held\non_change: end\nrules:\n  - {name: r, requesters: ['*'], resources: [%s/*], approval: {automatic: true}}\n"
+        text = (
+            "policy: held\non_change: end\nrules:\n"
+            "  - {name: r, requesters: ['*'], resources: [%s/*], approval: {automatic: true}}\n"
+        )
         policy.write_text(text % "db")
         cluster.said("operator", "policy", "apply", policy)
         for name in "dev1", "dev2":
@@ -632,7 +638,10 @@ class Access(Pages):
                 justification="\x1b[31mred\x1b[0m",
                 duration_ms=60000,
             )
-        hostile = "<script>document.title='hacked'</script><img src=x onerror=\"document.title='hacked'\"> \u202egnp.exe \u200bend\nand a line"
+        hostile = (
+            "<script>document.title='hacked'</script><img src=x onerror=\"document.title='hacked'\"> \u202egnp.exe "
+            "\u200bend\nand a line"
+        )
         cluster.grants(
             "dev1",
             "Request",
@@ -736,13 +745,13 @@ class BehindNginx(company.SharedConsole, Accessible):
             self.assertEqual(dev.typed(), "", "the form must be empty after the request is sent")
 
     def test_page_on_the_same_host_cannot_use_the_cookie(self):
-        """The attacker's page uses another port of the same host, so the browser attaches the cookie to all its requests."""
+        """The attacker's page uses another port of the same host, so the browser attaches the cookie to all its
+        requests."""
         with Visitor("dev5") as dev:
             dev.browser.get(self.url)
             self.log_in(dev, "dev5")
-            dev.sees(
-                "My access", "dev5"
-            )  # Log in before assigning roles, because a login cannot claim a name that has roles.
+            # Log in before assigning roles, because a login cannot claim a name that has roles.
+            dev.sees("My access", "dev5")
             self.cluster.said("operator", "cluster", "roles", "set", "user:dev5", "requester", "operator", "--yes")
             grant = self.cluster.grants(
                 "operator",
@@ -763,9 +772,8 @@ class BehindNginx(company.SharedConsole, Accessible):
     def changes(self):
         """Returns the number of changes, excluding logins and certificate renewals."""
         logins = messages("grant").EVENT_LOGGED_IN, messages("grant").EVENT_LOGIN_RENEWED
-        types = sorted(
-            set(messages("grant").EventType.values()) - {0, *logins}
-        )  # One filter cannot hold all types, so use two queries.
+        # One filter cannot hold all types, so use two queries.
+        types = sorted(set(messages("grant").EventType.values()) - {0, *logins})
         return sum(
             len(self.cluster.call("operator", "Audit", "Query", filter={"types": half}, page_size=1000).records)
             for half in (types[::2], types[1::2])
@@ -910,7 +918,8 @@ class Appearance(Pages):
             times.append(dev.browser.execute_async_script(SHOWN))
         paint, shown = (min(each) for each in zip(*times))
         print(
-            f"the first page: painted after {paint:.0f} ms (a file of plain text: {min(nothing):.0f} ms), with the user's grants after {shown:.0f} ms"
+            f"the first page: painted after {paint:.0f} ms (a file of plain text: {min(nothing):.0f} ms), "
+            f"with the user's grants after {shown:.0f} ms"
         )
 
     def request_many(self, cluster, n, subjects=1):
@@ -965,7 +974,7 @@ class Appearance(Pages):
         operator.sees("10,000 grants")
         rows = lambda: operator.browser.execute_script(
             "return [...document.querySelectorAll('.long-list li')].map(row => row.ariaPosInSet)"
-        )  # noqa: E731
+        )
         self.assertLess(len(rows()), 80)
         operator.browser.execute_script("scrollTo(0, document.body.scrollHeight)")
         eventually("the last grant is shown", lambda: "10000" in rows())

@@ -1,4 +1,5 @@
-"""Simulates a user of `lapse console` in Chromium. The user reads the visible text, and finds controls by their labels, button text and headings."""
+"""Simulates a user of `lapse console` in Chromium. The user reads the visible text, and finds controls by their labels,
+button text and headings."""
 
 import contextlib
 import os
@@ -94,7 +95,8 @@ class Visitor:
         """Returns the values of the form's fields."""
         self.finds("Reason", "textarea")
         return self.browser.execute_script(
-            "return [...document.querySelectorAll('main input:not([type]), main textarea')].map(field => field.value).join('')"
+            "return [...document.querySelectorAll('main input:not([type]), main textarea')].map(field => "
+            "field.value).join('')"
         )
 
     # --- actions

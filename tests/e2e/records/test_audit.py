@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests guarantee G9 on the nodes. Every change has an audit record, all nodes have identical audit databases, and a modified database is detected
-and repaired."""
+"""Tests guarantee G9 on the nodes. Every change has an audit record, all nodes have identical audit databases, and a
+modified database is detected and repaired."""
 
 import hashlib
 import pathlib
@@ -27,12 +27,15 @@ from harness import (
     principal,
     refused,
     run,
-)  # noqa: F401
+)
 
 LOG_KEEPS = (
     8192  # The number of log entries that a node keeps behind its latest snapshot, so that lagging nodes can catch up.
 )
-QUERY = "SELECT revision, epoch, time_ms, type, actor, grant_id, subject, resource, event, hash FROM records ORDER BY revision"
+QUERY = (
+    "SELECT revision, epoch, time_ms, type, actor, grant_id, subject, resource, event, "
+    "hash FROM records ORDER BY revision"
+)
 
 
 def rows(node):
@@ -133,17 +136,16 @@ class Audit(unittest.TestCase):
         self.assertNotEqual(run(*verify, check=False).returncode, 0)
 
     def fill(self, cluster, node, n, in_flight, first=0):
-        """Makes `n` requests, which are large enough to trigger a snapshot. With few requests in flight, nearly every request gets its own log
-        entry."""
+        """Makes `n` requests, which are large enough to trigger a snapshot. With few requests in flight, nearly every
+        request gets its own log entry."""
         user, calls = ("dev1", "dev2")[first // 9000 % 2], []  # Each user may have 10,000 pending requests.
         stub = cluster.stub(user, "Grants", node)
 
         def finish(request, call):
             try:
                 call.result()
-            except (
-                grpc.RpcError
-            ) as error:  # The leader may change on a busy machine. The client then retries with the same request ID.
+            # The leader may change on a busy machine. The client then retries with the same request ID.
+            except grpc.RpcError as error:
                 self.assertIn(error.code(), (grpc.StatusCode.UNKNOWN, grpc.StatusCode.UNAVAILABLE), error.details())
                 cluster.call(user, "Grants", "Request", node, **request)
 

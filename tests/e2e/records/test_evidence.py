@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse evidence` on a real cluster. It shows the timeline of a grant, the receipts of its enforcement points, and any missing evidence."""
+"""Tests `lapse evidence` on a real cluster. It shows the timeline of a grant, the receipts of its enforcement points,
+and any missing evidence."""
 
 import json
 import pathlib

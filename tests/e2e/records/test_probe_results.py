@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests probe results. They are recorded in the audit log, verified offline and shown by `lapse report`. Only probers may submit them, and only
-privileged users may read them."""
+"""Tests probe results. They are recorded in the audit log, verified offline and shown by `lapse report`. Only probers
+may submit them, and only privileged users may read them."""
 
 import json
 import pathlib
@@ -47,7 +47,8 @@ class ProbeResults(unittest.TestCase):
         text = self.cluster.lapse("auditor", "report", code=7).stdout
         self.assertRegex(
             text,
-            r"(?m)^web +\S+ +user:dev2 +ACCESS AFTER REVOCATION OR EXPIRY \(1\)(?s:.*)^orders-db +\S+ +user:dev2 +tested 60 times, access ended within 9 ms",
+            r"(?m)^web +\S+ +user:dev2 +ACCESS AFTER REVOCATION OR EXPIRY \(1\)(?s:.*)^orders-db +\S+ +user:dev2 "
+            r"+tested 60 times, access ended within 9 ms",
         )
         self.assertIn("a page was still shown", text)
         page = self.cluster.lapse("auditor", "report", "--format", "html", code=7).stdout

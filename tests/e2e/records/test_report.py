@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse report` on a real cluster and on an export. It counts grants, their durations, complete evidence, and the time that revocations
-take to reach the enforcement points."""
+"""Tests `lapse report` on a real cluster and on an export. It counts grants, their durations, complete evidence, and
+the time that revocations take to reach the enforcement points."""
 
 import json
 import pathlib

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""Tests that every kind of enforcement point records usage: the agent behind a real nginx, checks that nodes serve, and points that misuse the
-protocol.
+"""Tests that every kind of enforcement point records usage: the agent behind a real nginx, checks that nodes serve, and
+points that misuse the protocol.
 
-Reviews, reports and campaigns list unused access first, and report "never" only when that is certain. The tests of PAM, the proxy and the
-provisioner cover usage in their own files."""
+Reviews, reports and campaigns list unused access first, and report "never" only when that is certain. The tests of PAM,
+the proxy and the provisioner cover usage in their own files."""
 
 import concurrent.futures
 import contextlib
@@ -141,7 +141,8 @@ class Use(unittest.TestCase):
         return self.cluster.request_active(subject="user:dev1", resource=resource, actions=["read"], **fields).id
 
     def visit(self, agent, path, n):
-        """Makes `n` allowed requests. A request is retried if it is denied because the agent lacks the grant or a lease."""
+        """Makes `n` allowed requests. A request is retried if it is denied because the agent lacks the grant or a
+        lease."""
 
         def once(_):
             eventually("nginx admits dev1", lambda: fetch(agent.site, path, user("dev1"))[0] == 200)
@@ -181,9 +182,8 @@ class Use(unittest.TestCase):
         self.visit(agent, "/first", 300)
         self.assertEqual(fetch(agent.site, "/first", user("dev2"))[0], 403)
         eventually("the uses are recorded while the grant is active", lambda: self.times_used(first) >= 300)
-        self.visit(
-            agent, "/first", 50
-        )  # The grant is now heavily used, so each thread of the agent has its own use counter.
+        # The grant is now heavily used, so each thread of the agent has its own use counter.
+        self.visit(agent, "/first", 50)
 
         self.visit(agent, "/revoked", 7)
         self.cluster.grants("operator", "Revoke", grant_id=revoked, reason="enough", wait=1)
@@ -295,9 +295,8 @@ class Use(unittest.TestCase):
         export, keys = self.dir / "audit.jsonl", self.dir / "keys.json"
 
         def is_proven():
-            self.cluster.lapse(
-                "operator", "cluster", "roles", "set", principal("dev2"), "requester"
-            )  # Adds a later record to the audit log.
+            # Adds a later record to the audit log.
+            self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "requester")
             keys.write_text(self.cluster.said("auditor", "audit", "keys"))
             export.write_text(self.cluster.said("auditor", "audit", "export"))
             return self.use(planted, "auditor", "--export", export, "--keys", keys)["summary"] == "never used"
@@ -419,9 +418,8 @@ class Use(unittest.TestCase):
         tls.check_hostname = False
         tls.load_cert_chain(certificate, key)
         tls.set_alpn_protocols(["h2"])
-        with tls.wrap_socket(
-            socket.create_connection((node.host, node.client_port))
-        ) as silent:  # This idle client delays the node's shutdown.
+        # This idle client delays the node's shutdown.
+        with tls.wrap_socket(socket.create_connection((node.host, node.client_port))) as silent:
             silent.send(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
             silent.recv(1)
             node.process.send_signal(signal.SIGTERM)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Verifies exports of a real cluster offline. An intact export passes, and each kind of tampering is reported at the first bad record."""
+"""Verifies exports of a real cluster offline. An intact export passes, and each kind of tampering is reported at the
+first bad record."""
 
 import base64
 import gzip
@@ -46,7 +47,8 @@ class Verify(unittest.TestCase):
 
     @classmethod
     def all_keys(cls):
-        """Waits for the keys of all three nodes. A node learns the other nodes' keys gradually, and any node may sign."""
+        """Waits for the keys of all three nodes. A node learns the other nodes' keys gradually, and any node may
+        sign."""
         keys = eventually(
             "a node knows the keys of all three", lambda: (text := cls.lapse("audit", "keys")).count("\n") == 3 and text
         )
@@ -147,7 +149,8 @@ class Verify(unittest.TestCase):
         )
 
     def archive(self, name, *args, code=0, lapse=None):
-        """Creates an archive with five records per file, so that a small cluster fills several files. Returns the files, oldest first."""
+        """Creates an archive with five records per file, so that a small cluster fills several files. Returns the
+        files, oldest first."""
         (lapse or self.lapse)("audit", "archive", "--records", 5, "--out", self.dir / name, *args, code=code)
         return sorted((self.dir / name).glob("*-*.jsonl.gz"))
 
@@ -244,7 +247,8 @@ class Verify(unittest.TestCase):
         self.assertIn("user:dev1", self.lapse("audit", "who", "db/prod/later", "--archive", self.dir / "before"))
 
     def test_a_restored_backup_is_found_by_a_head_from_before(self):
-        """Restoring old copies of all data directories creates a different history of the same cluster, with the same keys."""
+        """Restoring old copies of all data directories creates a different history of the same cluster, with the same
+        keys."""
         with Cluster() as old:
             for node in old.nodes:
                 node.kill()

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 """Tests webhooks with real processes.
 
-Every event is signed and is delivered in order at least once, with retries, even after the leader crashes. A hanging receiver delays no other
-receiver. CAEP receivers get signed Security Event Tokens. Slack and Teams get messages in their published formats (chats/), with one message
-for a whole backlog."""
+Every event is signed and is delivered in order at least once, with retries, even after the leader crashes. A hanging
+receiver delays no other receiver. CAEP receivers get signed Security Event Tokens. Slack and Teams get messages in
+their published formats (chats/), with one message for a whole backlog."""
 
 import base64
 import hashlib
@@ -30,8 +30,8 @@ ENDED = "https://schemas.openid.net/secevent/caep/event-type/session-revoked"
 
 
 class Receiver:
-    """Records the requests that it receives. `answer` returns the status for a path and attempt, or None to never respond. `headers` are added to
-    each response."""
+    """Records the requests that it receives. `answer` returns the status for a path and attempt, or None to never
+    respond. `headers` are added to each response."""
 
     def __init__(self, address="127.0.0.1"):
         self.headers = {}
@@ -116,7 +116,8 @@ class Webhooks(unittest.TestCase):
         ]
 
     def counted(self, cluster, what):
-        """Returns the counter's sum over all nodes. The leader may change on a busy machine, and the next leader counts from 0."""
+        """Returns the counter's sum over all nodes. The leader may change on a busy machine, and the next leader counts
+        from 0."""
         return sum(node.metric(f"lapse_webhook_{what}_total") for node in cluster.nodes)
 
     def end(self, cluster, grant, node=None):
@@ -198,7 +199,8 @@ class Webhooks(unittest.TestCase):
     def test_hanging_webhook_delays_no_other_webhook(self):
         self.receiver.answer = lambda path, attempt: None if path == "/hangs" else 200
         cluster = self.cluster(
-            "[hangs]\nurl = {url}/hangs\nevents = REVOKED\ntimeout = 60s\n\n[chat]\nurl = {url}/chat\nevents = REVOKED\n"
+            "[hangs]\nurl = {url}/hangs\nevents = REVOKED\ntimeout = 60s\n\n[chat]\nurl = {url}/chat\n"
+            "events = REVOKED\n"
         )
         grants = [cluster.request_active() for _ in range(3)]
         for grant in grants:
@@ -247,7 +249,8 @@ class Webhooks(unittest.TestCase):
         return cluster.leader() is not old
 
     def test_misbehaving_receiver_gets_a_retry_only_if_it_did_not_accept_the_event(self):
-        """Status 302 is not an acknowledgement, and the redirect is not followed. Status 200 is an acknowledgement, whatever follows it."""
+        """Status 302 is not an acknowledgement, and the redirect is not followed. Status 200 is an acknowledgement,
+        whatever follows it."""
         self.receiver.answer = lambda path, attempt: 302 if attempt == 0 else 200
         cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\n")
         grant = cluster.request_active()
@@ -269,7 +272,8 @@ class Webhooks(unittest.TestCase):
 
     def test_caep_reports_the_end_of_a_session_as_a_signed_token(self):
         cluster = self.cluster(
-            "[idp]\nkind = caep\nurl = {url}/caep\nissuer = https://lapse.example.org\naudience = https://idp.example.org\n"
+            "[idp]\nkind = caep\nurl = {url}/caep\nissuer = https://lapse.example.org\n"
+            "audience = https://idp.example.org\n"
             "signing-key-file = {key}\n"
         )
         grant = cluster.request_active()

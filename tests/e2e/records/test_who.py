@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse audit who` on a cluster and on an export. It lists every subject that had access in a period, including access through a subtree or
-through a grant that spans the whole period."""
+"""Tests `lapse audit who` on a cluster and on an export. It lists every subject that had access in a period, including
+access through a subtree or through a grant that spans the whole period."""
 
 import datetime
 import json

@@ -1,4 +1,5 @@
-"""SCIM clients that send the messages shown in the documentation of Entra, Okta and authentik, and a test cluster that accepts them."""
+"""SCIM clients that send the messages shown in the documentation of Entra, Okta and authentik, and a test cluster that
+accepts them."""
 
 import base64
 import collections

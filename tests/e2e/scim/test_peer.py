@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Checks that each provider's messages have the same effect on Lapse as on npm's scimmy-routers, except for messages that scimmy-routers rejects.
-tests/e2e/scim/run_peer.sh runs this file."""
+"""Checks that each provider's messages have the same effect on Lapse as on npm's scimmy-routers, except for messages
+that scimmy-routers rejects. tests/e2e/scim/run_peer.sh runs this file."""
 
 import pathlib
 import unittest
@@ -14,7 +14,8 @@ KEPT = "userName", "externalId", "active", "displayName", "name", "emails", "loc
 
 
 def run_life_cycle(sender, prefix):
-    """Runs a provider's requests for a user's whole life cycle, and returns the state that it reads after each step. IDs are replaced by names."""
+    """Runs a provider's requests for a user's whole life cycle, and returns the state that it reads after each step.
+    IDs are replaced by names."""
     reported, names = {}, {}
 
     def plain(resource):
@@ -84,9 +85,8 @@ class Peer(unittest.TestCase):
                 self.assertEqual(
                     (ours["leave"][1]["members"], ours["disable"][1]["active"]), ([f"{name}1", f"{name}3"], False)
                 )
-                for what in (
-                    ("disable", "enable") if kind is Entra else ()
-                ):  # Entra sends "False" and "True" as strings.
+                # Entra sends "False" and "True" as strings.
+                for what in ("disable", "enable") if kind is Entra else ():
                     self.assertEqual((ours.pop(what)[0], theirs.pop(what)[0]), ("ok", 400))
                 self.assertEqual({what: (ours[what], theirs[what]) for what in ours if ours[what] != theirs[what]}, {})
 

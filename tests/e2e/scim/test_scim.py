@@ -236,7 +236,7 @@ class Scim(unittest.TestCase):
         okta.leave(group, mover)
         allowed = lambda name: self.cluster.grants(
             "proxy1", "Check", subject=f"user:{name}", resource="db/prod/items", action="read"
-        ).allowed  # noqa: E731
+        ).allowed
         eventually("the grant has ended", lambda: not allowed("mover"))
         self.assertTrue(allowed("stayer"))
 
@@ -258,9 +258,8 @@ class Scim(unittest.TestCase):
         names = [f"clerk{i}" for i in range(1, 5)]
         for name in names:
             self.operator("account", "add", f"user:{name}", "company", f"sub-{name}", "--yes")
-        users = [
-            entra.create(name, externalId=name) for name in names
-        ]  # By default, Entra sends mailNickname as the externalId.
+        # By default, Entra sends mailNickname as the externalId.
+        users = [entra.create(name, externalId=name) for name in names]
         self.assertIn("objectId", self.cluster.lapse("operator", *check, code=5).stdout)
         for user, name in zip(users, names):
             entra.patch(f"/Users/{user}", {"op": "Replace", "path": "externalId", "value": f"sub-{name}"})
@@ -447,9 +446,8 @@ class Scim(unittest.TestCase):
         for name, trick in tricks.items():
             with self.subTest(name):
                 user = sender.create(name)
-                body = json.dumps(sender.user(name) | trick | {"active": False}).replace(
-                    "LATIN", "\xe9"
-                )  # The body is sent in Latin-1.
+                # The body is sent in Latin-1.
+                body = json.dumps(sender.user(name) | trick | {"active": False}).replace("LATIN", "\xe9")
                 self.assertIs(sender.must("PUT", f"/Users/{user}", body).body["active"], False)
                 self.assertEqual(sender.must("GET", "/Receipts", externalId=f"sub-{name}").body["state"], "disabled")
         user = sender.create("patched")

@@ -1,4 +1,5 @@
-"""Runs a real MariaDB server for a test, in a private directory. By default it listens only on a socket in that directory."""
+"""Runs a real MariaDB server for a test, in a private directory. By default it listens only on a socket in that
+directory."""
 
 import os
 import shutil

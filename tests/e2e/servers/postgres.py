@@ -1,4 +1,5 @@
-"""Runs a real PostgreSQL server for a test. It has a private directory, a free loopback port, and a socket in that directory.
+"""Runs a real PostgreSQL server for a test. It has a private directory, a free loopback port, and a socket in that
+directory.
 
     with Postgres() as server:
         server.sql("CREATE ROLE orders_read")
@@ -6,8 +7,8 @@
         with server.session("dev1") as session:         # a persistent psql, controlled through pipes
             ...
 
-When the test runs as root, the server runs as an unprivileged user, because PostgreSQL refuses to run as root. The server never syncs to disk,
-so it starts in about a second."""
+When the test runs as root, the server runs as an unprivileged user, because PostgreSQL refuses to run as root. The
+server never syncs to disk, so it starts in about a second."""
 
 import contextlib
 import os
@@ -100,9 +101,8 @@ class Session:
             bufsize=1,
             **how,
         )
-        self.pid = int(
-            self.ask("SELECT pg_backend_pid()").splitlines()[-1]
-        )  # The command that starts psql may have printed other lines first.
+        # The command that starts psql may have printed other lines first.
+        self.pid = int(self.ask("SELECT pg_backend_pid()").splitlines()[-1])
 
     def send(self, sql):
         """Sends the SQL without waiting for its result."""
@@ -277,7 +277,8 @@ class Postgres:
 
 
 class Standby(Postgres):
-    """A read-only standby of `primary`, whose pg_hba.conf must have a "replication" line. `promote` turns the standby into a primary."""
+    """A read-only standby of `primary`, whose pg_hba.conf must have a "replication" line. `promote` turns the standby
+    into a primary."""
 
     def __init__(self, primary, **more):
         self.primary = primary

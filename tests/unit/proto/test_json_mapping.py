@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests that Lapse's JSON matches protobuf's JSON mapping in both directions. Random messages of each type are passed through Lapse's
-converter and through json_format."""
+"""Tests that Lapse's JSON matches protobuf's JSON mapping in both directions. Random messages of each type are passed
+through Lapse's converter and through json_format."""
 
 import importlib
 import json

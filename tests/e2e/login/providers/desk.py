@@ -49,17 +49,18 @@ class Desk(Person):
         return super().environment() | {"BROWSER": str(self.opener)}
 
     def advance_page(self, provider):
-        """Fills in the current page. Returns True once the provider has redirected the browser back to `lapse login`."""
+        """Fills in the current page. Returns True once the provider has redirected the browser back to
+        `lapse login`."""
         if self.browser.current_url.startswith("http://127.0.0.1:7404/"):
             return True
-        with contextlib.suppress(
-            WebDriverException
-        ):  # The page may still be rendering, or may just have been replaced.
+        # The page may still be rendering, or may just have been replaced.
+        with contextlib.suppress(WebDriverException):
             provider.type_into(self.browser, self.name)
         return False
 
     def log_in_by_code(self, provider, *args):
-        """Runs `lapse login --device` as on a machine without a browser, and types the displayed code into this user's browser."""
+        """Runs `lapse login --device` as on a machine without a browser, and types the displayed code into this user's
+        browser."""
         login = subprocess.Popen(
             [
                 LAPSE,

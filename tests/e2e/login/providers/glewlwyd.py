@@ -55,7 +55,8 @@ class Glewlwyd(Process):
         self.stop()
 
     def write(self):
-        """Writes the provider's files. The web pages need a config.json in their directory, which Debian's package does not install there."""
+        """Writes the provider's files. The web pages need a config.json in their directory, which Debian's package does
+        not install there."""
         shutil.copytree(SHARE / "webapp", self.dir / "webapp", ignore=shutil.ignore_patterns("config.json"))
         shutil.copy(SHARE / "templates/config.json", self.dir / "webapp/config.json")
         with sqlite3.connect(self.dir / "glewlwyd.db") as database:
@@ -92,7 +93,8 @@ class Glewlwyd(Process):
         )
         (self.dir / "glewlwyd.conf").write_text(
             "".join(f"{name} = {setting(value)}\n" for name, value in settings.items())
-            + f'database = {{ type = "sqlite3"; path = "{self.dir}/glewlwyd.db"; }};\nstatic_files_mime_types = (\n{types}\n)\n'
+            + f'database = {{ type = "sqlite3"; path = "{self.dir}/glewlwyd.db"; }};\nstatic_files_mime_types = (\n'
+            f"{types}\n)\n"
         )
 
     # --- administration API

@@ -1,4 +1,5 @@
-"""Runs npm's oidc-provider as the company's identity provider. LAPSE_OIDC_PROVIDER is the directory in which npm installed it."""
+"""Runs npm's oidc-provider as the company's identity provider. LAPSE_OIDC_PROVIDER is the directory in which npm
+installed it."""
 
 import json
 import os

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests logins through real identity providers with a real browser. A user's access ends when the provider withdraws it.
+"""Tests logins through real identity providers with a real browser. A user's access ends when the provider withdraws
+it.
 
 tests/e2e/login/providers/run.sh installs the dependencies and runs this file."""
 
@@ -54,7 +55,8 @@ class Connected(Session):
 class Scenario(unittest.TestCase):
     def setUp(self):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-login-")))
-        # Glewlwyd accepts each refresh token only once, so a response that exceeds the node's timeout would terminate the login.
+        # Glewlwyd accepts each refresh token only once, so a response that exceeds the node's timeout would terminate
+        # the login.
         (issuers := self.dir / "issuers.conf").write_text("[corp]\ntimeout = 60s\n")
         self.cluster = self.enterContext(LoginCluster(settings={"login-issuers": issuers}))
         self.server = self.enterContext(Postgres())
@@ -102,7 +104,8 @@ class Scenario(unittest.TestCase):
         ).strip()
 
     def groups(self, desk):
-        """Returns the user's groups as the cluster records them. Any command renews a certificate that has passed half of its lifetime."""
+        """Returns the user's groups as the cluster records them. Any command renews a certificate that has passed half
+        of its lifetime."""
         return json.loads(desk.lapse("logins", "--output", "json").splitlines()[-1]).get("groups", [])
 
     def ended(self, session):
