@@ -14,13 +14,15 @@ PACKAGE = "lapse.v1"
 # The services of the login port, whose callers have no certificate yet. The document omits them.
 LOGIN_SERVICES = {"Authentication"}
 
-DESCRIPTION = """The API for requesting, approving, checking and revoking temporary access. It has the same methods and port as the gRPC API. The client certificate identifies the caller.
+DESCRIPTION = """The API for requesting, approving, checking and revoking temporary access. It has the same methods and
+port as the gRPC API. The client certificate identifies the caller.
 
-Send a request message as JSON with POST. An error response has a code and a message. The header `Connect-Timeout-Ms` sets a timeout. With the header `lapse-stale`, the node serves
-a read-only request from its local state, without contacting a quorum. A request that changes state can safely be retried with the same `request_id`.
+Send a request message as JSON with POST. An error response has a code and a message. The header `Connect-Timeout-Ms`
+sets a timeout. With the header `lapse-stale`, the node serves a read-only request from its local state, without
+contacting a quorum. A request that changes state can safely be retried with the same `request_id`.
 
-Streams use server-sent events. Each `data` field contains a message, and the event `end` contains the final status. To resume a stream after an event, repeat the request with
-that event's ID in the header `Last-Event-ID`."""
+Streams use server-sent events. Each `data` field contains a message, and the event `end` contains the final status. To
+resume a stream after an event, repeat the request with that event's ID in the header `Last-Event-ID`."""
 
 # The JSON API returns these responses in a readable form (proto/api/json_record.h).
 WRITTEN_AS = {"QueryResponse": "ReadableQueryResponse", "TailResponse": "ReadableTailResponse"}

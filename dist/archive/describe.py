@@ -20,16 +20,18 @@ Package = collections.namedtuple("Package", "name version architecture source so
 SYSTEM = platform.freedesktop_os_release()
 SOURCES_HEADER = """\
 The third-party code in this archive consists of unmodified binaries of {PRETTY_NAME}.
-licenses/PACKAGE has the copyright file of each package, and licenses/common-licenses/ has the licences to which these files refer.
+licenses/PACKAGE has the copyright file of each package, and licenses/common-licenses/ has the licences to which these
+files refer.
 
 To obtain a source package, run this command on that Debian release, with deb-src lines in the apt sources:
 
     apt-get source SOURCE=VERSION
 
-Debian's snapshot archive keeps superseded versions. You may replace any library in lib/ with your own build. The launchers in bin/ contain parts
-of glibc; to link them with another glibc, run scripts/archive in the source of Lapse.
+Debian's snapshot archive keeps superseded versions. You may replace any library in lib/ with your own build. The
+launchers in bin/ contain parts of glibc; to link them with another glibc, run scripts/archive in the source of Lapse.
 
-The column LGPL marks the source packages whose copyright file names the GNU Lesser General Public License for any of their files.
+The column LGPL marks the source packages whose copyright file names the GNU Lesser General Public License for any of
+their files.
 
 """
 

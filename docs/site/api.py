@@ -7,8 +7,10 @@ import tempfile
 
 from google.protobuf import descriptor_pb2
 
-ABOUT = """Every node serves the gRPC API over mutual TLS on port 7400, and supports server reflection. The package `liblapse-dev` installs the `.proto` files in `/usr/share/lapse/proto`.
-Clients without gRPC can use the [JSON API](../../../docs/reference/json-api.md). The [error reference](../../../docs/reference/errors.md) explains the status codes."""
+ABOUT = """Every node serves the gRPC API over mutual TLS on port 7400, and supports server reflection. The package
+`liblapse-dev` installs the `.proto` files in `/usr/share/lapse/proto`. Clients without gRPC can use the
+[JSON API](../../../docs/reference/json-api.md). The [error reference](../../../docs/reference/errors.md) explains the
+status codes."""
 MESSAGES, ENUMS, SERVICES = 4, 5, 6  # Field numbers in FileDescriptorProto, which identify the locations of comments.
 NUMBERS = {kind: name[5:].lower() for name, kind in descriptor_pb2.FieldDescriptorProto.Type.items()}
 

@@ -2,8 +2,9 @@
 
 import re
 
-ABOUT = """[Set up monitoring](operations/monitoring.md) explains how to collect these metrics. A node serves them at `/metrics` on port 7402. An enforcement
-point or a probe serves them at the `listen` address in its `[metrics]` section."""
+ABOUT = """[Set up monitoring](operations/monitoring.md) explains how to collect these metrics. A node serves them at
+`/metrics` on port 7402. An enforcement point or a probe serves them at the `listen` address in its `[metrics]`
+section."""
 TABLE = "node/shared/metrics.h"  # to which docs/README.md links: it has most of them
 NAMED = re.compile(
     r'(?:(\w+), )?"((?:lapse|grpc|process)_\w+)",\s*(?:\d+,\s*)?(?:"(counter|gauge|histogram)",\s*)?((?:"(?:[^"\\]|'

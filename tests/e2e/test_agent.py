@@ -36,9 +36,11 @@ package envoy.service.auth.v3;
 message SocketAddress { string address = 2; uint32 port_value = 3; }
 message Address { SocketAddress socket_address = 1; }
 message Peer { Address address = 1; string service = 2; string principal = 4; string certificate = 5; }
-message HttpRequest { string id = 1; string method = 2; map<string, string> headers = 3; string path = 4; string host = 5; int64 size = 9; string protocol = 10; }
+message HttpRequest { string id = 1; string method = 2; map<string, string> headers = 3; string path = 4;
+  string host = 5; int64 size = 9; string protocol = 10; }
 message Request { HttpRequest http = 2; }
-message AttributeContext { Peer source = 1; Peer destination = 2; Request request = 4; map<string, string> context_extensions = 10; }
+message AttributeContext { Peer source = 1; Peer destination = 2; Request request = 4;
+  map<string, string> context_extensions = 10; }
 message CheckRequest { AttributeContext attributes = 1; }
 message HeaderValue { string key = 1; string value = 2; }
 message HeaderValueOption { HeaderValue header = 1; int32 append_action = 3; }
@@ -46,7 +48,8 @@ message HttpStatus { int32 code = 1; }
 message DeniedHttpResponse { HttpStatus status = 1; repeated HeaderValueOption headers = 2; string body = 3; }
 message OkHttpResponse { repeated HeaderValueOption headers = 2; }
 message RpcStatus { int32 code = 1; string message = 2; }
-message CheckResponse { RpcStatus status = 1; oneof http_response { DeniedHttpResponse denied_response = 2; OkHttpResponse ok_response = 3; } }
+message CheckResponse { RpcStatus status = 1; oneof http_response { DeniedHttpResponse denied_response = 2;
+  OkHttpResponse ok_response = 3; } }
 service Authorization { rpc Check(CheckRequest) returns (CheckResponse); }
 """
 

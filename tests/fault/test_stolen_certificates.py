@@ -19,8 +19,10 @@ from harness import generated, run_protoc
 
 HELLO = """syntax = "proto3";
 message Hello {
-  uint64 version = 1; string cluster = 2; uint64 node = 3; fixed64 instance = 4; string refusal = 5; fixed64 directory_id = 6;
-  uint64 log_term = 7; uint64 log_index = 8; uint64 level = 9; string release = 10; uint64 found_term = 11; uint64 found_index = 12;
+  uint64 version = 1; string cluster = 2; uint64 node = 3; fixed64 instance = 4; string refusal = 5;
+  fixed64 directory_id = 6;
+  uint64 log_term = 7; uint64 log_index = 8; uint64 level = 9; string release = 10; uint64 found_term = 11;
+  uint64 found_index = 12;
   bytes members = 13; uint64 members_index = 14;
 }"""
 NEVER_ADDED = 9

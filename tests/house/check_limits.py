@@ -15,8 +15,8 @@ LIMIT = re.compile(r"^(?:/\*((?:(?!\*/).)*)\*/\n)?#define (LIMIT_\w+) +([^\n]*)"
 INTRODUCTION = """# Limits
 
 Every queue, message, string and connection count has a named limit ([guarantee G8](../guarantees.md)). Limits are
-compile-time constants. Sizes are in bytes and exclude the terminating NUL. A name that contains `_MS`, `_NS` or `_S` is a time in
-milliseconds, nanoseconds or seconds.
+compile-time constants. Sizes are in bytes and exclude the terminating NUL. A name that contains `_MS`, `_NS` or `_S` is
+a time in milliseconds, nanoseconds or seconds.
 
 `tests/house/check_limits.py --write` generates this page from the headers.
 """

@@ -28,7 +28,8 @@ policy: databases
 rules:
   - {name: secret, requesters: ["user:dev2"], resources: ["db/secret/*"], max_duration: 5m, ticket: {required: true},
      approval: {steps: [{approvers: ["user:oncall", "group:leads"], count: 2}, {count: 1}]}}
-  - {name: prod, requesters: ["*"], resources: ["db/prod/*", "host/*"], max_duration: 1h, approval: {steps: [{count: 1}]}}
+  - {name: prod, requesters: ["*"], resources: ["db/prod/*", "host/*"], max_duration: 1h,
+     approval: {steps: [{count: 1}]}}
 """
 
 

@@ -17,10 +17,13 @@ from provisioner import Provisioner
 from test_provisioner import ABSENT, CONFLICT, FAILED, exceed_exposure_grants, outcome, wait_enforced, wait_scanned
 
 MARIADB = """
-CREATE ROLE orders_read; CREATE ROLE orders_write; CREATE USER dev1 ACCOUNT LOCK; CREATE USER dev1@'10.%' ACCOUNT LOCK; CREATE USER app; CREATE USER shop; CREATE USER copier;
+CREATE ROLE orders_read; CREATE ROLE orders_write; CREATE USER dev1 ACCOUNT LOCK; CREATE USER dev1@'10.%' ACCOUNT LOCK;
+CREATE USER app; CREATE USER shop; CREATE USER copier;
 CREATE DATABASE orders; CREATE TABLE orders.lines (id INT); CREATE TABLE orders.notes (id INT);
-GRANT SELECT, INSERT, EXECUTE ON orders.* TO orders_read; GRANT SELECT ON orders.* TO app; GRANT REPLICATION SLAVE ON *.* TO copier;
-CREATE PROCEDURE orders.report(seconds INT) SELECT SLEEP(seconds); CREATE TRIGGER orders.slow BEFORE INSERT ON orders.notes FOR EACH ROW SET NEW.id = SLEEP(600);
+GRANT SELECT, INSERT, EXECUTE ON orders.* TO orders_read; GRANT SELECT ON orders.* TO app;
+GRANT REPLICATION SLAVE ON *.* TO copier;
+CREATE PROCEDURE orders.report(seconds INT) SELECT SLEEP(seconds);
+CREATE TRIGGER orders.slow BEFORE INSERT ON orders.notes FOR EACH ROW SET NEW.id = SLEEP(600);
 GRANT orders_read TO shop; SET DEFAULT ROLE orders_read FOR shop; GRANT ALL ON orders.* TO orders_write;
 """
 READ = "SELECT COUNT(*) FROM orders.lines"

@@ -26,7 +26,8 @@ if os.path.exists(str(members) + ".broken"):
 member = " ".join(sys.argv[2:])
 (lines.add if sys.argv[1] == "begin" else lines.discard)(member)
 with open(str(members) + ".log", "a") as log:
-    print(sys.argv[1], member, os.environ["LAPSE_GRANT"], os.environ["LAPSE_SUBJECT"], os.environ["LAPSE_KEEPS"], file=log)
+    print(sys.argv[1], member, os.environ["LAPSE_GRANT"], os.environ["LAPSE_SUBJECT"], os.environ["LAPSE_KEEPS"],
+          file=log)
 members.write_text("".join(line + "\\n" for line in sorted(lines)))
 """
 

@@ -37,7 +37,8 @@ WAIT_ENFORCED = {"wait": 2}  # The value 2 means ENFORCED.
 RESOURCE = "db/prod/orders"
 SCHEMA = """
 CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;
-CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE orders_write LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE other LOGIN;
+CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE orders_write LOGIN VALID UNTIL '1970-01-01';
+CREATE ROLE other LOGIN;
 CREATE TABLE orders (id int PRIMARY KEY, state text);
 INSERT INTO orders SELECT n, 'new' FROM generate_series(1, 100) n;
 GRANT SELECT ON orders TO orders_read, orders_write; GRANT UPDATE ON orders TO orders_write;

@@ -111,7 +111,8 @@ PLANTED = """
 CREATE ROLE boss SUPERUSER; CREATE ROLE maker CREATEROLE; CREATE ROLE copier LOGIN REPLICATION;
 CREATE ROLE analysts; GRANT pg_read_all_data TO analysts; GRANT CONNECT ON DATABASE orders TO analysts;
 CREATE ROLE analyst LOGIN; GRANT analysts TO analyst;
-CREATE ROLE by_hand; GRANT orders_read TO by_hand; GRANT UPDATE (state) ON orders TO by_hand; GRANT CREATE ON SCHEMA public TO by_hand;
+CREATE ROLE by_hand; GRANT orders_read TO by_hand; GRANT UPDATE (state) ON orders TO by_hand;
+GRANT CREATE ON SCHEMA public TO by_hand;
 GRANT SELECT ON pg_authid TO by_hand; GRANT SELECT, DELETE ON orders TO dev1; GRANT SELECT ON orders TO PUBLIC;
 CREATE TABLE notes (); ALTER TABLE notes OWNER TO by_hand;
 ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO analysts;
@@ -174,7 +175,8 @@ class OnPostgresql(WithAPoint):
         self.addCleanup(
             self.sql,
             """DROP SCHEMA public CASCADE; CREATE SCHEMA public; DO $$ DECLARE name text; BEGIN
-            FOR name IN SELECT rolname FROM pg_roles WHERE oid >= 16384 LOOP EXECUTE format('DROP OWNED BY %I; DROP ROLE %1$I', name); END LOOP; END $$""",
+            FOR name IN SELECT rolname FROM pg_roles WHERE oid >= 16384
+              LOOP EXECUTE format('DROP OWNED BY %I; DROP ROLE %1$I', name); END LOOP; END $$""",
         )
 
     def provisioner(self, more=""):
@@ -183,8 +185,14 @@ class OnPostgresql(WithAPoint):
                 cluster,
                 self.resource[8:],
                 f"""[metrics]\nlisten = 127.0.0.1:{self.metrics_port}
-[database orders]\nkind = postgresql\nresource = {self.resource}\nserver = {self.server.conninfo("lapse_provisioner", "orders")}
-role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{documents.block("docs/guides/lifecycle.md", "expected-superusers")}{more}""",
+[database orders]
+kind = postgresql
+resource = {self.resource}
+server = {self.server.conninfo("lapse_provisioner", "orders")}
+role.read = orders_read
+role.write = orders_write
+account.dev1 = user:dev1
+{documents.block("docs/guides/lifecycle.md", "expected-superusers")}{more}""",
             )
         )
         self.point.wait_settled()
@@ -250,8 +258,10 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_access_through_lapse_roles_or_expected_accounts_is_found(self):
         self.provisioner()
         self.sql(
-            """CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE; GRANT SELECT ON orders TO "PUBLIC";
-                    GRANT pg_read_all_data TO eve; UPDATE pg_auth_members SET grantor = 'lapse_provisioner'::regrole WHERE member = 'eve'::regrole;
+            """CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE;
+                    GRANT SELECT ON orders TO "PUBLIC";
+                    GRANT pg_read_all_data TO eve;
+                    UPDATE pg_auth_members SET grantor = 'lapse_provisioner'::regrole WHERE member = 'eve'::regrole;
                     GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
                     ALTER ROLE orders_write LOGIN; ALTER ROLE app BYPASSRLS"""
         )
@@ -284,13 +294,16 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         )
         # PostgreSQL checks whether the owner of an aggregate may run its function, not whether the caller may.
         self.sql(
-            """SET ROLE orders_read; CREATE FUNCTION peek(int) RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT max(id) FROM public.orders';
+            """SET ROLE orders_read; CREATE FUNCTION peek(int) RETURNS int LANGUAGE sql SECURITY DEFINER
+                      AS 'SELECT max(id) FROM public.orders';
                     REVOKE ALL ON FUNCTION peek FROM PUBLIC; CREATE AGGREGATE total(*) (SFUNC = peek, STYPE = int)"""
         )
         self.assertEqual(self.server.psql("dev1", "SELECT total(*)", "orders").stdout.strip(), "7")
         self.sql(
-            """CREATE ROLE boss SUPERUSER; GRANT boss, pg_execute_server_program TO app; CREATE FOREIGN DATA WRAPPER files; GRANT USAGE ON FOREIGN DATA WRAPPER files TO dev1;
-                    CREATE FUNCTION any_file(text) RETURNS text LANGUAGE internal AS 'pg_read_file_all'; CREATE TYPE span AS RANGE (subtype = int); CREATE EXTENSION citext"""
+            """CREATE ROLE boss SUPERUSER; GRANT boss, pg_execute_server_program TO app;
+                    CREATE FOREIGN DATA WRAPPER files; GRANT USAGE ON FOREIGN DATA WRAPPER files TO dev1;
+                    CREATE FUNCTION any_file(text) RETURNS text LANGUAGE internal AS 'pg_read_file_all';
+                    CREATE TYPE span AS RANGE (subtype = int); CREATE EXTENSION citext"""
         )
         wanted = {
             "login dev1 may log in",
@@ -392,7 +405,9 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_truncated_list_is_marked_and_keeps_the_most_urgent_findings(self):
         self.sql(
             """CREATE ROLE zz SUPERUSER; DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('CREATE ROLE r%s', n);
-                    END LOOP; FOR n IN 1..46 LOOP EXECUTE format('CREATE SCHEMA s%s; GRANT CREATE ON SCHEMA s%1$s TO r1; CREATE TABLE s%1$s.t (); GRANT SELECT ON s%1$s.t TO %s', n,
+                    END LOOP; FOR n IN 1..46
+                      LOOP EXECUTE format('CREATE SCHEMA s%s; GRANT CREATE ON SCHEMA s%1$s TO r1;
+                        CREATE TABLE s%1$s.t (); GRANT SELECT ON s%1$s.t TO %s', n,
                     (SELECT string_agg('r' || m, ',') FROM generate_series(1, 46) m)); END LOOP; END $$"""
         )
         self.provisioner()
@@ -408,15 +423,25 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 
     def test_proxy_reports_the_same_findings(self):
         self.sql(
-            """DROP OWNED BY lapse_provisioner; DROP ROLE lapse_provisioner; REVOKE orders_read FROM orders_write; ALTER ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
-                    CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy; GRANT CONNECT ON DATABASE orders TO lapse_proxy"""
+            """DROP OWNED BY lapse_provisioner; DROP ROLE lapse_provisioner; REVOKE orders_read FROM orders_write;
+                    ALTER ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
+                    CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;
+                    GRANT CONNECT ON DATABASE orders TO lapse_proxy"""
         )
         certificate, key, ca_file = cluster.pki.files("proxy1")
         file = cluster.dir / "proxy.conf"
         file.write_text(
-            f"""[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}
+            f"""[cluster]
+endpoints = {cluster.nodes[0].endpoint}
+certificate = {certificate}
+key = {key}
+ca-file = {ca_file}
 [point]\nid = proxy\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n[proxy]\nlisten = 127.0.0.1:{free_ports(1)[0]}
-[database orders]\nresource = {self.resource}\nserver = unix:{self.server.socket}\nrole.read = orders_read\n{documents.block("docs/guides/lifecycle.md", "expected-superusers")}"""
+[database orders]
+resource = {self.resource}
+server = unix:{self.server.socket}
+role.read = orders_read
+{documents.block("docs/guides/lifecycle.md", "expected-superusers")}"""
         )
         self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", "--config", file))
         eventually("the enforcement point is ready", lambda: "deciding" in self.point.log())
@@ -472,10 +497,14 @@ class OnMariadb(WithAPoint):
         )
 
         server.sql(
-            """CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%', frozen ACCOUNT LOCK; ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%' ACCOUNT UNLOCK;
-                      GRANT ALL ON *.* TO boss; GRANT FILE, SELECT ON *.* TO files; CREATE ROLE analysts; GRANT orders_read TO analysts; GRANT analysts TO analyst;
-                      GRANT orders_read TO by_hand@'10.%'; GRANT UPDATE (state), DELETE ON orders.orders TO frozen; GRANT EXECUTE ON PROCEDURE orders.pay TO frozen;
-                      GRANT INSERT ON orders.* TO PUBLIC; GRANT PROXY ON app TO frozen; GRANT SELECT ON orders.orders TO lapse_provisioner;
+            """CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%', frozen ACCOUNT LOCK;
+                    ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%' ACCOUNT UNLOCK;
+                      GRANT ALL ON *.* TO boss; GRANT FILE, SELECT ON *.* TO files; CREATE ROLE analysts;
+                      GRANT orders_read TO analysts; GRANT analysts TO analyst;
+                      GRANT orders_read TO by_hand@'10.%'; GRANT UPDATE (state), DELETE ON orders.orders TO frozen;
+                      GRANT EXECUTE ON PROCEDURE orders.pay TO frozen;
+                      GRANT INSERT ON orders.* TO PUBLIC; GRANT PROXY ON app TO frozen;
+                      GRANT SELECT ON orders.orders TO lapse_provisioner;
                       INSERT INTO mysql.db (Host, Db, User, Select_priv) VALUES ('%', 'orders', 'no_account', 'Y')"""
         )
         cluster.call("operator", "Locks", "Offboard", subject="user:fired", reason="has left")

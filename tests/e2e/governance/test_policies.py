@@ -298,7 +298,8 @@ class Policies(unittest.TestCase):
             output = run(LAPSE, "policy", "test", policies / f"{name}-tests.yaml", policies / f"{name}.yaml").stdout
             self.assertRegex(output, r"^\d+ passed, 0 failed\n$")
         tests = """\
-request: {{requester: "{who}", resource: db/prod/orders, actions: [read], duration: 30m, justification: look at order 4711}}
+request: {{requester: "{who}", resource: db/prod/orders, actions: [read], duration: 30m,
+  justification: look at order 4711}}
 tests:
   - {{name: reads, expect: automatic, rule: databases/read}}
   - {{name: too long, request: {{duration: 2h}}, expect: {verdict}}}
@@ -313,7 +314,7 @@ tests:
         )
         red = self.write("red.yaml", tests.format(who=principal("dev1"), verdict="allow"))
         output = self.lapse("policy", "test", red, policy, code=1).stdout
-        self.assertIn("red.yaml:4: FAILED: too long: should be allowed, but is refused: ", output)
+        self.assertIn("red.yaml:5: FAILED: too long: should be allowed, but is refused: ", output)
         self.assertIn("1 passed, 1 failed", output)
         # The cluster rejects the request with the same message as the offline policy test.
         self.apply(DATABASES)

@@ -759,7 +759,8 @@ rules:
             """
 policy: careful
 rules:
-  - {name: r, requesters: [group:careful], resources: [db/*], login: {within: 15m, by: [phr]}, approval: {automatic: true}}
+  - {name: r, requesters: [group:careful], resources: [db/*], login: {within: 15m, by: [phr]},
+     approval: {automatic: true}}
 """
         )
         self.cluster.said("operator", "policy", "apply", file)

@@ -24,7 +24,8 @@ REMOTE = {
           mv pki/node$id.* pki/login-signer-$id.* pki/before
           lapse pki issue lapse/node/$id --name node$id --host 127.0.0.1 --host localhost
           lapse pki login-signer $id
-          for end in pem key; do put node$id.$end lapse$id node.$end; put login-signer-$id.$end lapse$id login-signer.$end; done
+          for end in pem key; do put node$id.$end lapse$id node.$end;
+            put login-signer-$id.$end lapse$id login-signer.$end; done
         done
         [ "$1" != renew ] || { mv pki/backup.* pki/before; lapse pki issue workload/backup; }
         for file in ca.pem backup.pem backup.key; do put $file backup $file; done""",

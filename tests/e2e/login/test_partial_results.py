@@ -260,7 +260,8 @@ class Purge(unittest.TestCase):
         for package, directory in ("server", "/var/lib/lapse"), ("agent", "/var/lib/lapse-proxy"):
             script = f"""mount -t tmpfs none /var/lib; mkdir {directory}; mount -t tmpfs none {directory}
                          mkdir {directory}/log; touch {directory}/log/1 {directory}/.state
-                         sh "$0" purge; ls -A {directory}; umount {directory}; sh "$0" purge; sh "$0" purge; ls -A /var/lib"""
+                         sh "$0" purge; ls -A {directory}; umount {directory}; sh "$0" purge; sh "$0" purge;
+                         ls -A /var/lib"""
             self.assertEqual(
                 run("unshare", "-rm", "sh", "-ec", script, ROOT / f"debian/lapse-{package}.postrm").stdout, ""
             )

@@ -19,12 +19,17 @@ GUIDE = (ROOT / "docs/guides/ai-agents.md").read_text().partition("## Control ac
 POLICY = (
     re.search(r"```yaml\n(.*?)```", GUIDE, re.S)[1]
     + """
-  - {name: counted, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/slow], max_uses: 2, approval: {automatic: true}}
-  - {name: bound, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/large], max_duration: 1m, binding: [spiffe_id, certificate, network],
+  - {name: counted, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/slow], max_uses: 2,
+     approval: {automatic: true}}
+  - {name: bound, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/large], max_duration: 1m,
+     binding: [spiffe_id, certificate, network],
      ticket: {required: true}, approval: {automatic: true}}
-  - {name: more, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/stubborn, mcp/db/@prompts/*], approval: {automatic: true}}
-  - {name: work, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/*], actions: [work], budget: {time: 1h, uses: 3}, approval: {automatic: true}}
-  - {name: tokens, requesters: [spiffe://example.org/agent/*, "user:dev1"], subjects: [spiffe://example.org/agent/*], resources: [mcp/db/*], actions: [connect],
+  - {name: more, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/stubborn, mcp/db/@prompts/*],
+     approval: {automatic: true}}
+  - {name: work, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/*], actions: [work],
+     budget: {time: 1h, uses: 3}, approval: {automatic: true}}
+  - {name: tokens, requesters: [spiffe://example.org/agent/*, "user:dev1"], subjects: [spiffe://example.org/agent/*],
+     resources: [mcp/db/*], actions: [connect],
      approval: {automatic: true}}
 """
 )

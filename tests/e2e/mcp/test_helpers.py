@@ -36,8 +36,10 @@ CLOCKS_DIFFER_MS = 1000  # The tolerated difference between cluster time (across
 POLICY = """
 policy: tasks
 rules:
-  - {name: begin, requesters: [spiffe://example.org/agent/*], resources: [mcp/*], actions: [begin], approval: {automatic: true}, budget: {time: 1h, helpers: 50}}
-  - {name: work, requesters: [spiffe://example.org/agent/*, spiffe://example.org/helper/*], subjects: [spiffe://example.org/helper/*], resources: [mcp/*],
+  - {name: begin, requesters: [spiffe://example.org/agent/*], resources: [mcp/*], actions: [begin],
+     approval: {automatic: true}, budget: {time: 1h, helpers: 50}}
+  - {name: work, requesters: [spiffe://example.org/agent/*, spiffe://example.org/helper/*],
+     subjects: [spiffe://example.org/helper/*], resources: [mcp/*],
      actions: [connect, call], approval: {automatic: true}, in_task: true}
 """
 

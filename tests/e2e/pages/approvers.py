@@ -29,7 +29,8 @@ REASONS = [
 ]
 # Records for each key press the time until the next frame was drawn, and whether that frame showed a change.
 KEYS = """window.presses = []; window.onPress = () => {};
-const look = () => document.querySelector('main').innerHTML + document.activeElement.outerHTML + document.querySelector('[type=search]').value
+const look = () => document.querySelector('main').innerHTML + document.activeElement.outerHTML
+  + document.querySelector('[type=search]').value
   + document.querySelectorAll(':checked').length;
 let before = look();
 addEventListener('keydown', ({ key, timeStamp }) => key === 'Shift' || requestAnimationFrame(() => setTimeout(() => {

@@ -11,11 +11,16 @@ from harness import ROOT, eventually, messages
 PAGE = """<!doctype html><meta charset="utf-8"><title>Win a prize</title><script>
 const console_ = %(console)s, calls = %(calls)s, tried = [];
 const note = (call, way, read) => tried.push({ call, way, read });
-const readable = async answer => answer.type !== 'opaque' && answer.type !== 'error' && (await answer.text()).length >= 0;
+const readable = async answer => answer.type !== 'opaque' && answer.type !== 'error'
+  && (await answer.text()).length >= 0;
 
 const ways = {
-  json: (url, body) => fetch(url, { method: 'POST', credentials: 'include', headers: { 'Content-Type': 'application/json' }, body }).then(readable),
-  plain: (url, body) => fetch(url, { method: 'POST', mode: 'no-cors', credentials: 'include', headers: { 'Content-Type': 'text/plain' }, body }).then(readable),
+  json: (url, body) =>
+    fetch(url, { method: 'POST', credentials: 'include', headers: { 'Content-Type': 'application/json' }, body })
+    .then(readable),
+  plain: (url, body) =>
+    fetch(url, { method: 'POST', mode: 'no-cors', credentials: 'include',
+                 headers: { 'Content-Type': 'text/plain' }, body }).then(readable),
   get: (url, body) => fetch(`${url}?message=${encodeURIComponent(body)}`, { credentials: 'include' }).then(readable),
   events: (url, body) => new Promise((resolve, reject) => {
     const events = new EventSource(`${url}?message=${encodeURIComponent(body)}`, { withCredentials: true });
@@ -26,8 +31,10 @@ const ways = {
     // A form's text is NAME=VALUE: the equals sign comes to lie in a string.
     const frame = Object.assign(document.createElement('iframe'), { name: url }), form = document.createElement('form');
     Object.assign(form, { action: url, method: 'POST', enctype: 'text/plain', target: url });
-    form.append(Object.assign(document.createElement('input'), { name: body.replace(/}$/, ',"request_id":"'), value: '"}' }));
-    frame.onload = () => { let read = false; try { read = frame.contentDocument.body.innerText.length > 0; } catch {} frame.remove(); form.remove(); resolve(read); };
+    form.append(Object.assign(document.createElement('input'), { name: body.replace(/}$/, ',"request_id":"'),
+      value: '"}' }));
+    frame.onload = () => { let read = false; try { read = frame.contentDocument.body.innerText.length > 0; } catch {}
+      frame.remove(); form.remove(); resolve(read); };
     document.body.append(frame, form);
     form.submit();
   }),
@@ -36,7 +43,8 @@ const ways = {
 addEventListener('load', async () => {
   for (const [call, body] of Object.entries(calls))
     for (const [way, go] of Object.entries(ways))
-      note(call, way, await Promise.race([go(console_ + call, JSON.stringify(body)).catch(() => false), new Promise(resolve => setTimeout(resolve, 5000, false))]));
+      note(call, way, await Promise.race([go(console_ + call, JSON.stringify(body)).catch(() => false),
+        new Promise(resolve => setTimeout(resolve, 5000, false))]));
   window.tried = tried;
 });
 </script><body>Wait for your prize"""

@@ -17,7 +17,8 @@ probe.style.color = 'var(--good)';
 const green = getComputedStyle(probe).color;
 probe.remove();
 const isGreen = (it, part) => ['color', 'backgroundColor'].some(name => getComputedStyle(it, part)[name] === green);
-return [...document.body.querySelectorAll('*')].filter(it => isGreen(it) || isGreen(it, '::before')).map(it => (it.closest('li') ?? it).innerText)"""
+return [...document.body.querySelectorAll('*')].filter(it => isGreen(it) || isGreen(it, '::before'))
+  .map(it => (it.closest('li') ?? it).innerText)"""
 
 
 def is_machine_quiet():

@@ -10,7 +10,8 @@ from visitor import Visitor
 
 # Returns everything that the browser has stored or requested for this site.
 TRACES = """Promise.all([indexedDB.databases(), caches.keys()]).then(stores => arguments[0](JSON.stringify(
-  [stores, {...sessionStorage}, {...localStorage}, location.href, history.state, performance.getEntries().map(entry => entry.name)])))"""
+  [stores, {...sessionStorage}, {...localStorage}, location.href, history.state,
+   performance.getEntries().map(entry => entry.name)])))"""
 
 
 class Connect(WithDatabase, Accessible):
@@ -102,7 +103,8 @@ class Connect(WithDatabase, Accessible):
         # button is pressed.
         dev.browser.execute_script(
             """const send = fetch;
-          window.fetch = (path, options) => send(path, path === '/console/logout' ? { ...options, credentials: 'omit' } : options)"""
+          window.fetch = (path, options) =>
+            send(path, path === '/console/logout' ? { ...options, credentials: 'omit' } : options)"""
         )
         dev.press("Log out")
         dev.sees("Log in", "has not confirmed the logout")

@@ -7,7 +7,8 @@ from point import Point
 # Replaces the response to one method: the request fails, or stays pending if the second argument is false.
 BREAK_METHOD = """const [method, fails] = arguments, original = window.originalFetch ??= fetch;
 const failure = () => new Response('{"code": "internal", "message": "injected fault"}', {status: 500});
-fetch = (path, ...more) => (!path.endsWith(method) ? original(path, ...more) : fails ? Promise.resolve(failure()) : new Promise(() => {}));"""
+fetch = (path, ...more) =>
+  (!path.endsWith(method) ? original(path, ...more) : fails ? Promise.resolve(failure()) : new Promise(() => {}));"""
 
 
 class Exposures(Pages):

@@ -58,13 +58,17 @@ CHANGES = {
 # Returns the time of the first paint and the time at which the grant appeared.
 SHOWN = """const look = () => {
   const [paint] = performance.getEntriesByType('paint');
-  if (paint && document.body.innerText.includes('db/prod/orders')) arguments[0]([paint.startTime, performance.now()]); else requestAnimationFrame(look);
+  if (paint && document.body.innerText.includes('db/prod/orders')) arguments[0]([paint.startTime, performance.now()]);
+  else requestAnimationFrame(look);
 }; look()"""
 # Scrolls down from the top at 20,000 pixels per second.
-SCROLL = """let pictures = 0; scrollTo(0, 0); const until = Date.now() + 30000;  // A busy machine measures fewer frames.
-const next = () => { scrollBy(0, 333); if (++pictures < 300 && Date.now() < until) requestAnimationFrame(next); else arguments[0](pictures); }; next()"""
+SCROLL = """let pictures = 0; scrollTo(0, 0);
+const until = Date.now() + 30000; // A busy machine measures fewer frames.
+const next = () => { scrollBy(0, 333); if (++pictures < 300 && Date.now() < until) requestAnimationFrame(next);
+  else arguments[0](pictures); }; next()"""
 # Finds words in table cells that are broken across lines.
-CUT_WORDS = r"""return [...document.querySelectorAll('th, td')].map(cell => cell.firstChild).filter(text => text?.data).flatMap(text =>
+CUT_WORDS = r"""return [...document.querySelectorAll('th, td')].map(cell => cell.firstChild).filter(text => text?.data)
+  .flatMap(text =>
   [...text.data.matchAll(/\b[A-Za-z]{2,20}\b/g)].filter(word => {
     const range = new Range();
     range.setStart(text, word.index);

@@ -46,7 +46,8 @@ const [selector, words, beside] = arguments;
 const root = document.querySelector('dialog[open]') ?? document;
 const nameOf = element => (element.labels?.[0] ?? element).innerText.trim().split('\\n')[0];
 return [...root.querySelectorAll(selector)].find(element =>
-  element.checkVisibility() && nameOf(element) === words && (!beside || element.closest('li')?.innerText.includes(beside)));
+  element.checkVisibility() && nameOf(element) === words
+    && (!beside || element.closest('li')?.innerText.includes(beside)));
 """
 
 
