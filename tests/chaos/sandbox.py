@@ -26,6 +26,9 @@ import network  # noqa: E402
 import peers
 from harness import BUILD  # noqa: E402
 
+# `peers` is imported only for its side effect.
+__all__ = ["peers"]
+
 UNSHARE = ["setpriv", "--pdeathsig=KILL", "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child"]
 INIT = ["sh", "-c", 'mount -t tmpfs tmpfs "$TMPDIR" && "$@"; exit', "init"]
 

@@ -1,6 +1,5 @@
 """Runs a real `lapse provisioner` for the database tests."""
 
-import signal
 
 import harness
 from harness import eventually

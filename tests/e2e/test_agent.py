@@ -350,7 +350,7 @@ action.* = write
         work.mkdir(mode=0o755)
         config = self.cluster.said("dev1", "agent", "--example")
         certificate, key, ca = self.cluster.pki.files("proxy1")
-        for shipped, here in {
+        for original, here in {
             "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420": ",".join(node.endpoint for node in self.cluster.nodes),
             "/etc/lapse/agent.pem": certificate,
             "/etc/lapse/agent.key": key,
@@ -359,8 +359,8 @@ action.* = write
             "/var/lib/lapse-agent": work,
             "127.0.0.1:7482": f"127.0.0.1:{metrics}",
         }.items():
-            self.assertIn(shipped, config)
-            config = config.replace(shipped, str(here))
+            self.assertIn(original, config)
+            config = config.replace(original, str(here))
         (work / "agent.conf").write_text(config)
         site = self.write_nginx(self.shipped_nginx_site(f"unix:{work}/http.sock", port), "example-nginx")
         for process in (

@@ -20,7 +20,6 @@ from harness import (
     eventually,
     grpc,
     generated,
-    messages,
     principal,
     spiffe_id,
     refused,

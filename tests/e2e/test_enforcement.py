@@ -8,7 +8,7 @@ import threading
 import time
 import unittest
 
-from harness import Cluster, eventually, grpc, messages, principal, refused, services
+from harness import Cluster, eventually, grpc, messages, principal, refused
 from point import EVERY_LEVEL
 
 STOP = object()

@@ -4,7 +4,6 @@ seen on every node."""
 
 import pathlib
 import threading
-import time
 import unittest
 
 from harness import Cluster, assert_conventional, eventually, grpc, generated, messages, principal, refused

@@ -12,7 +12,7 @@ import time
 import unittest
 import uuid
 
-from harness import Cluster, eventually, grpc, is_sanitized, load_tests, rounds  # noqa: F401
+from harness import Cluster, grpc, is_sanitized, load_tests, rounds  # noqa: F401
 from probe import SECOND, WithProbes, cli, figures, ms
 
 Cluster.timing = {}  # These tests exercise elections.

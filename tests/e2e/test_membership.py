@@ -6,7 +6,7 @@ import os
 import shutil
 import unittest
 
-from harness import LAPSED, Cluster, Node, eventually, grpc, free_ports, generated, messages, principal, refused, run
+from harness import LAPSED, Cluster, Node, eventually, grpc, free_ports, generated, refused, run
 
 
 class Membership(unittest.TestCase):

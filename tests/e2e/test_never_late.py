@@ -4,7 +4,7 @@
 import time
 import unittest
 
-from harness import Cluster, eventually, grpc, generated, messages, principal
+from harness import Cluster, eventually, generated, messages, principal
 
 Cluster.timing = {}  # These tests exercise elections.
 

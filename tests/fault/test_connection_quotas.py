@@ -8,8 +8,7 @@ import threading
 import time
 import unittest
 
-import hostile as h
-from hostile import Cluster, Raw, eventually, grpc, principal
+from hostile import Cluster, Raw, eventually, principal
 from harness import USERS, generated, load_tests  # noqa: F401
 from point import Point
 

@@ -11,7 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
 import network  # noqa: E402
 from harness import IS_LONG, Cluster, eventually, load_tests  # noqa: E402, F401
-from probe import SECOND, WithProbes, figures, watch  # noqa: E402
+from probe import SECOND, WithProbes, figures  # noqa: E402
 
 Cluster.timing = {}  # Use the default timing, because these tests cover elections.
 LEASE_MS = 2000

@@ -13,7 +13,6 @@ import tempfile
 import time
 import unittest
 
-import hostile as h
 from hostile import Cluster, eventually, principal
 from harness import generated, run_protoc
 

@@ -6,7 +6,6 @@ import json
 import lzma
 import os
 import pathlib
-import shutil
 import signal
 import sys
 import tarfile

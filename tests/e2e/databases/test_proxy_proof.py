@@ -19,7 +19,6 @@ from test_proxy import RESOURCE, Proxy, ProxyCase  # noqa: E402
 from harness import LAPSE, eventually, load_tests, principal  # noqa: E402, F401
 from postgres import TRUST, Postgres, Session, Standby, private_directory, unprivileged  # noqa: E402
 from prober import NOT_KNOWN, Prober  # noqa: E402
-from proxies import Process  # noqa: E402
 
 SLOW = "update orders set state = 'gone' || pg_sleep(1)"
 

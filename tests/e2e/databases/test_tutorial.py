@@ -17,7 +17,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 import documents  # noqa: E402
-from harness import BUILD, ROOT, eventually, run  # noqa: E402
+from harness import BUILD, eventually, run  # noqa: E402
 from reader import Reader  # noqa: E402
 
 TUTORIAL, SECTION, PAGE = "docs/guides/tutorial-postgresql.md", "## Protect the database", "docs/guides/databases.md"

@@ -252,7 +252,7 @@ class Apply(unittest.TestCase):
             justification="a test",
         ).grant
         first, second = ask("a"), ask("b")
-        with Point(self.cluster, "ingress", scope=["k8s/*"]) as point:
+        with Point(self.cluster, "ingress", scope=["k8s/*"]):
             self.write(p=POLICY % ("ends", "k8s/b/*"))
             output = self.apply("--timeout", "3m")
             self.assertIn(f"! {first.id} of user:dev1 on k8s/a/x: no longer allowed; will be revoked", output)

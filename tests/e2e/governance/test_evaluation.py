@@ -13,7 +13,6 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-import harness
 from harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, principal, spiffe_id
 from probe import cli
 from proxies import Process, fetch

@@ -12,7 +12,7 @@ import uuid
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from harness import Cluster, eventually, grpc, message, messages, principal, refused
+from harness import Cluster, eventually, grpc, message, messages, refused
 
 C = grpc.StatusCode
 USERS = ("operator", "auditor", "oncall", "dev1")

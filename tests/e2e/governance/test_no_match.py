@@ -9,7 +9,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from harness import DOMAIN, Cluster, messages, principal
+from harness import DOMAIN, Cluster, principal
 from point import Point
 
 DENIED, NOT_FOUND, NO_MATCH = 2, 3, 6

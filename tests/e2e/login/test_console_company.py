@@ -4,7 +4,6 @@ only under their own identity."""
 
 import http.client
 import json
-import os
 import re
 import shutil
 import socket

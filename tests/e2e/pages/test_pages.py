@@ -16,16 +16,19 @@ from selenium.webdriver.common.keys import Keys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "login"))
 import test_console_company as company
-from approvers import Queue  # noqa: F401
+from approvers import Queue
 from attacker import AttackerPage
 from case import Accessible, Pages, write_policy
-from connect import Connect  # noqa: F401
+from connect import Connect
 from harness import LAPSE, LONG_LEASES, ROOT, eventually, grpc, messages, principal, refused
 from login_cluster import Issuer, LoginCluster, Person, alone
-from exposures import Exposures  # noqa: F401
-from outages import Outages  # noqa: F401
+from exposures import Exposures
+from outages import Outages
 from point import Point
 from visitor import NARROW, WIDE, Visitor
+
+# unittest also runs these imported test classes.
+__all__ = ["Connect", "Exposures", "Outages", "Queue"]
 
 MANY = {
     "policy": "many",

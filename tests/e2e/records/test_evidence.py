@@ -5,7 +5,6 @@ and any missing evidence."""
 import json
 import pathlib
 import re
-import shutil
 import sys
 import tempfile
 import time

@@ -14,6 +14,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "login"))
 from login_cluster import Issuer, LoginCluster, Person  # noqa: E402, F401
 from harness import WAIT_TIMEOUT_S, free_ports  # noqa: E402
 
+# The tests import these classes through this module, which sets the module path.
+__all__ = ["Issuer", "Person"]
+
 USER, GROUP = (f"urn:ietf:params:scim:schemas:core:2.0:{name}" for name in ("User", "Group"))
 ENTERPRISE = "urn:ietf:params:scim:schemas:extension:enterprise:2.0:User"
 Answer = collections.namedtuple("Answer", "status body headers")
