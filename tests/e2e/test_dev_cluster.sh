@@ -13,7 +13,9 @@ hold() {
   shift
   "$@" || { failed=1; printf 'FAILED: %s\n' "$what"; cat "$dir/said"; }
 }
+# shellcheck disable=SC2317 # hold calls this function.
 cluster() { "$root/scripts/dev-cluster" "$@" >"$dir/said" 2>&1; }
+# shellcheck disable=SC2317 # hold calls this function.
 refused() { ! cluster "$@"; }
 is_free() { ! (: <>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 

@@ -3,6 +3,8 @@
 # alone as C and C++. The exported symbols are exactly the functions of the installed headers, and match the Debian symbols file.
 #
 #   test_install.sh SOURCE BUILD LAPSED
+
+# shellcheck disable=SC2046 # The output of pkg-config must be split into words.
 set -eu
 source=$(realpath "$1") build=$(realpath "$2") lapsed=$(realpath "$3")
 work=$(mktemp -d)
@@ -20,7 +22,8 @@ if nm -D "$lib/liblapse.so" | grep -q __asan_init; then
     echo "built with sanitizers: programs linked by a plain compiler can't use it"
     exit 77
 fi
-export PKG_CONFIG_PATH=$(dirname "$pc") PKG_CONFIG_SYSROOT_DIR=$work LD_LIBRARY_PATH=$lib
+PKG_CONFIG_PATH=$(dirname "$pc")
+export PKG_CONFIG_PATH PKG_CONFIG_SYSROOT_DIR=$work LD_LIBRARY_PATH=$lib
 
 include=$(find "$work" -path '*/include/lapse')
 nm -D --defined-only "$lib/liblapse.so" | awk '$3 !~ /^LAPSE_/ {sub(/@.*/, "", $3); print $3}' | sort >"$work/exported"
@@ -36,7 +39,7 @@ for example in grants revoke watch guard; do
     cc -Wall -Wextra -Werror "$source/docs/examples/$example.c" $(pkg-config --cflags --libs lapse) -pthread -o "$work/$example"
 done
 cc -Wall "$source/docs/examples/revoke.c" $(pkg-config --cflags lapse) "$lib/liblapse.a" \
-    $(PKG_CONFIG_SYSROOT_DIR= pkg-config --libs libuv openssl libnghttp2 libxxhash liburcu-bp) -lprotobuf-nanopb -pthread -o "$work/revoke-static"
+    $(PKG_CONFIG_SYSROOT_DIR='' pkg-config --libs libuv openssl libnghttp2 libxxhash liburcu-bp) -lprotobuf-nanopb -pthread -o "$work/revoke-static"
 # The library is also usable from the build directory, and its include path hides no system header.
 printf '#include <limits.h>\n#include <lapse_guard.h>\nint main(void) { return lapse_version()[0] == 0 || PATH_MAX == 0; }\n' >"$work/uninstalled.c"
 cc "$work/uninstalled.c" -o "$work/uninstalled" \
@@ -60,6 +63,7 @@ until grep -q '^Lapse is ready' "$work/node.log"; do
     sleep 0.05
 done
 exec 9>&-
+# shellcheck source=/dev/null
 . "$work/dev/env"
 as() {
     local user=$1

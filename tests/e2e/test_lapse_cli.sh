@@ -32,6 +32,7 @@ else
     done
     exec 9>&-
 fi
+# shellcheck source=/dev/null
 . "$dir/env"
 export TZ=UTC XDG_CONFIG_HOME=$work/config
 mkdir "$work/bin" && ln -s "$lapse" "$work/bin/lapse" && export PATH=$work/bin:$PATH
@@ -54,7 +55,7 @@ expect() {
     else
         failed=$((failed + 1))
         echo "FAIL: $what: exit code $got instead of $code: $*"
-        echo "$out" | sed 's/^/    /'
+        printf '%s\n' "$out" | sed 's/^/    /'
     fi
 }
 
@@ -64,7 +65,7 @@ says() { # says TEXT: asserts that the last command's output contains TEXT.
     else
         failed=$((failed + 1))
         echo "FAIL: \"$1\" is not in:"
-        echo "$out" | sed 's/^/    /'
+        printf '%s\n' "$out" | sed 's/^/    /'
     fi
 }
 

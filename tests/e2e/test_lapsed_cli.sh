@@ -63,7 +63,7 @@ expect 64 'omit --config' "$lapsed" --dev --config x
 expect 64 'takes no value' "$lapsed" --check-config=yes
 # Runs init without the given flag and its value.
 without() {
-  local given=(--cluster c --members 1=h:1 --operator "$operator" --node-id 1 --data-dir "$dir/never") kept=() i
+  local given=(--cluster c --members '1=h:1' --operator "$operator" --node-id 1 --data-dir "$dir/never") kept=() i
   for ((i = 0; i < ${#given[@]}; i += 2)); do
     [ "${given[i]}" = "$1" ] || kept+=("${given[i]}" "${given[i + 1]}")
   done

@@ -8,6 +8,8 @@
 #    interrupted  Kills the scripts before each command that changes something, and runs them again.
 #    company      Uses the company's CA, and sudo instead of root.
 #    adopted      Creates a plan for a cluster that was installed manually, as the documents described before plans existed.
+
+# shellcheck disable=SC2016 # Other shells expand these variables.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"

@@ -3,6 +3,8 @@
 #
 # Causes incidents in a cluster of three Debian machines, and resolves them with the unchanged commands of docs/operations/incidents.md and
 # restore.md. DIR has the packages (default: build-packages). The script requires root and takes several minutes.
+
+# shellcheck disable=SC2016 # Other shells expand these variables.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"

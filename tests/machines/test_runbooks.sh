@@ -4,6 +4,8 @@
 # Runs the commands of the runbooks in docs/operations/ unchanged on Debian machines (tests/machines/machines.sh). Meanwhile, one user works in a
 # database, and other grants are issued and revoked. DIR has the packages (default: build-packages, the output of scripts/package). OLD has the
 # packages of the previous release, which are upgraded (default: DIR). The script requires root and takes several minutes.
+
+# shellcheck disable=SC2016 # Other shells expand these variables.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
