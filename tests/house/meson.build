@@ -1,7 +1,6 @@
 # Checks of the repository: its dependency rules, format and documents.
 test('includes follow the layering', python, args: [files('check_includes.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('calls follow the layering', python, args: [files('check_calls.py'), meson.project_build_root()], suite: 'house', timeout: 900)
-test('C files are formatted', python, args: [files('check_format.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('guarantees name their tests', python, args: [files('check_guarantees.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('links in the documents are valid', python, args: [files('check_links.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('runbooks stop when a command prints nothing', python, args: [files('check_runbooks.py'), meson.project_source_root()], suite: 'house', timeout: 900)
@@ -14,5 +13,6 @@ test('each rule of the exposures is needed', python, args: files('check_model.py
 test('the console\'s pages are complete', python, args: [files('check_pages.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('each alert has its test', python, args: [files('../e2e/test_monitoring.py'), '--files'], suite: 'house', timeout: 900,
   env: ['LAPSE_BUILD=' + meson.project_build_root()])
+test('scripts/lint reports planted faults', python, args: [files('test_lint.py')], suite: 'house', timeout: 600)
 test('scripts/package copies the sources', python, args: [files('test_sources.py')], suite: 'house', timeout: 600)
 test('scripts/test selects suites and counts results', python, args: [files('test_suites.py')], suite: 'house', timeout: 600)

@@ -1,0 +1,93 @@
+#!/usr/bin/python3
+"""Tests scripts/lint on a small temporary repository. Exits with 77 (skipped) if a linter is unavailable."""
+
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+COPIED = "scripts/lint", "scripts/lib.sh", ".clang-format", ".prettierrc.yaml", ".shellcheckrc", "pyproject.toml"
+UNFORMATTED = {"a.c": "int  a;\n", "a.py": "a=1\n", "a b.js": "let  a\n"}
+
+
+class Repository:
+    def __init__(self, directory):
+        self.dir = pathlib.Path(directory)
+        (self.dir / "scripts").mkdir()
+        for name in COPIED:
+            shutil.copy(ROOT / name, self.dir / name)
+        # Share the installation of prettier with the source tree.
+        (ROOT / "build").mkdir(exist_ok=True)
+        (self.dir / "build").symlink_to(ROOT / "build")
+        self.write({".gitignore": "/build\n/scripts\n/ignored.c\n", "ignored.c": "int  a;\n"})
+        subprocess.run(["git", "init", "--quiet", self.dir], check=True)
+
+    def write(self, files):
+        for name, content in files.items():
+            (self.dir / name).write_text(content, encoding="utf-8")
+
+    def lint(self, *args):
+        environment = {**os.environ, "PATH": f"{self.dir}/scripts:{os.environ['PATH']}"}
+        return subprocess.run([self.dir / "scripts/lint", *args], env=environment, capture_output=True, text=True)
+
+
+class Lint(unittest.TestCase):
+    def setUp(self):
+        self.repository = Repository(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def assert_lint(self, *args, code, failed=()):
+        result = self.repository.lint(*args)
+        output = result.stdout + result.stderr
+        self.assertEqual((result.returncode, re.findall(r"(?m)^failed: (.*)", output)), (code, list(failed)), output)
+        return output
+
+    def test_formatters_report_files_and_fix_repairs_them(self):
+        self.repository.write(UNFORMATTED)
+        subprocess.run(["git", "add", "a.c"], cwd=self.repository.dir, check=True)
+        output = self.assert_lint(code=1, failed=["clang-format", "black", "prettier"])
+        for name, content in UNFORMATTED.items():
+            self.assertIn(name, output)
+            self.assertEqual((self.repository.dir / name).read_text(), content)
+        self.assert_lint("--fix", code=0)
+        self.assert_lint(code=0)
+
+    def test_linters_report_scripts_without_an_extension(self):
+        self.repository.write({"first": "#!/usr/bin/python3\nimport os\n", "second": "#!/bin/sh -e\nls $1\n"})
+        self.assert_lint(code=1, failed=["pyflakes", "shellcheck"])
+
+    def test_load_tests_is_not_an_unused_import(self):
+        self.repository.write({"a.py": "from harness import load_tests\n"})
+        self.assert_lint(code=0)
+
+    def test_lines_are_limited_to_120_characters(self):
+        self.repository.write({"a.h": f"/* {'x' * 115} */\n", "a.py": f"# {'é' * 118}\n# {'x' * 119}\n"})
+        output = self.assert_lint(code=1, failed=["line-length"])
+        self.assertEqual(re.findall(r"(.*): the line exceeds", output), ["a.h:1", "a.py:2"])
+
+    def test_another_formatter_version_is_skipped_without_hiding_failures(self):
+        self.repository.write({"a.py": "a=1\n", "scripts/black": "#!/bin/sh\necho black, 25.1.0\n"})
+        (self.repository.dir / "scripts/black").chmod(0o755)
+        self.assertIn("skipped: black has version 25.1.0", self.assert_lint(code=77))
+        self.repository.write({"a.c": "int  a;\n"})
+        self.assert_lint(code=1, failed=["clang-format"])
+
+    def test_a_damaged_repository_does_not_pass(self):
+        self.repository.write({".git/index": "damaged"})
+        self.assertIn("cannot list the source files", self.assert_lint(code=1))
+
+    def test_invalid_arguments_are_rejected(self):
+        self.assertIn("invalid arguments", self.assert_lint("--fix", "a.c", code=1))
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as empty:
+        probe = Repository(empty).lint()
+    if probe.returncode == 77:
+        print(probe.stdout, end="")
+        sys.exit(77)
+    unittest.main()
