@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests `lapse agent` with real proxies: Debian's nginx and HAProxy with the shipped configurations, and a third-party client of Envoy's protocol.
+"""Tests `lapse agent` with real proxies: Debian's nginx and HAProxy with the shipped configurations, and a third-party
+client of Envoy's protocol.
 
 After a revocation has waited for the agent, the tests assert that the very next request is denied."""
 
@@ -35,9 +36,11 @@ package envoy.service.auth.v3;
 message SocketAddress { string address = 2; uint32 port_value = 3; }
 message Address { SocketAddress socket_address = 1; }
 message Peer { Address address = 1; string service = 2; string principal = 4; string certificate = 5; }
-message HttpRequest { string id = 1; string method = 2; map<string, string> headers = 3; string path = 4; string host = 5; int64 size = 9; string protocol = 10; }
+message HttpRequest { string id = 1; string method = 2; map<string, string> headers = 3; string path = 4;
+  string host = 5; int64 size = 9; string protocol = 10; }
 message Request { HttpRequest http = 2; }
-message AttributeContext { Peer source = 1; Peer destination = 2; Request request = 4; map<string, string> context_extensions = 10; }
+message AttributeContext { Peer source = 1; Peer destination = 2; Request request = 4;
+  map<string, string> context_extensions = 10; }
 message CheckRequest { AttributeContext attributes = 1; }
 message HeaderValue { string key = 1; string value = 2; }
 message HeaderValueOption { HeaderValue header = 1; int32 append_action = 3; }
@@ -45,7 +48,8 @@ message HttpStatus { int32 code = 1; }
 message DeniedHttpResponse { HttpStatus status = 1; repeated HeaderValueOption headers = 2; string body = 3; }
 message OkHttpResponse { repeated HeaderValueOption headers = 2; }
 message RpcStatus { int32 code = 1; string message = 2; }
-message CheckResponse { RpcStatus status = 1; oneof http_response { DeniedHttpResponse denied_response = 2; OkHttpResponse ok_response = 3; } }
+message CheckResponse { RpcStatus status = 1; oneof http_response { DeniedHttpResponse denied_response = 2;
+  OkHttpResponse ok_response = 3; } }
 service Authorization { rpc Check(CheckRequest) returns (CheckResponse); }
 """
 
@@ -249,7 +253,8 @@ action.* = write
         self.assertEqual(status, 403, "there is no grant yet")
         self.assertEqual(
             body,
-            f"there is no active grant for it (NO_GRANT). Request one: lapse request --resource web/{resource} --action read "
+            f"there is no active grant for it (NO_GRANT). Request one: lapse request --resource web/{resource} "
+            "--action read "
             "--duration 15m --reason WHY\n",
         )
         grant = self.grant(f"web/{resource}")
@@ -264,7 +269,8 @@ action.* = write
         self.assertEqual(status, 403, "G5: a request after an enforced revocation passed")
         self.assertNotEqual(headers.get("X-Lapse-Reason", "ALLOWS"), "ALLOWS")
         print(
-            f"revoked and enforced in {(enforced - began) * 1000:.1f} ms; refused {(refused - began) * 1000:.1f} ms after the call began",
+            f"revoked and enforced in {(enforced - began) * 1000:.1f} ms; refused {(refused - began) * 1000:.1f} ms "
+            "after the call began",
             flush=True,
         )
 
@@ -279,7 +285,8 @@ action.* = write
     # --- Request IDs
 
     def logged(self, request_id, code):
-        """Waits for the log entry of this call with this status. On a busy machine, another node may have rejected an earlier attempt."""
+        """Waits for the log entry of this call with this status. On a busy machine, another node may have rejected an
+        earlier attempt."""
 
         def attempt():
             lines = (json.loads(line) for node in self.cluster.nodes for line in node.log().splitlines())
@@ -316,9 +323,8 @@ action.* = write
         self.assertIn(refused["error"], output)
 
     def test_another_programs_trace_id_becomes_the_request_id_and_denials_are_logged_at_a_limited_rate(self):
-        cluster = self.enterContext(
-            Cluster(nodes=1)
-        )  # Denials in other tests would consume part of the per-minute log limit.
+        # Denials in other tests would consume part of the per-minute log limit.
+        cluster = self.enterContext(Cluster(nodes=1))
         stub = cluster.stub("outsider", "Cluster")
         traces = [f"{i:032x}" for i in range(1, 201)]
         for trace in traces:
@@ -344,7 +350,7 @@ action.* = write
         work.mkdir(mode=0o755)
         config = self.cluster.said("dev1", "agent", "--example")
         certificate, key, ca = self.cluster.pki.files("proxy1")
-        for shipped, here in {
+        for original, here in {
             "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420": ",".join(node.endpoint for node in self.cluster.nodes),
             "/etc/lapse/agent.pem": certificate,
             "/etc/lapse/agent.key": key,
@@ -353,8 +359,8 @@ action.* = write
             "/var/lib/lapse-agent": work,
             "127.0.0.1:7482": f"127.0.0.1:{metrics}",
         }.items():
-            self.assertIn(shipped, config)
-            config = config.replace(shipped, str(here))
+            self.assertIn(original, config)
+            config = config.replace(original, str(here))
         (work / "agent.conf").write_text(config)
         site = self.write_nginx(self.shipped_nginx_site(f"unix:{work}/http.sock", port), "example-nginx")
         for process in (
@@ -617,7 +623,8 @@ action.* = write
         self.assertEqual(self.through(self.nginx_port, "/killed")[0], 403)
 
     def test_a_revocation_waits_for_an_agent_that_was_killed(self):
-        """The cluster cannot know that the agent is dead, so the revocation returns OK only when the agent's lease has certainly expired."""
+        """The cluster cannot know that the agent is dead, so the revocation returns OK only when the agent's lease has
+        certainly expired."""
         grant = self.grant("web/lapsed")
         self.agent.stop(signal.SIGKILL)
         began = time.monotonic()
@@ -669,9 +676,8 @@ action.* = write
         self.assertFalse(self.check("web/counted-by-grant")["permit"])
 
     def test_a_web_page_in_a_local_browser_cannot_consume_uses(self):
-        grant = self.grant(
-            "web/counted-page", max_uses=3
-        )  # self.grant() consumes one use while it waits for the agent.
+        # self.grant() consumes one use while it waits for the agent.
+        grant = self.grant("web/counted-page", max_uses=3)
         check_request = json.dumps({"subject": principal("dev1"), "resource": "web/counted-page", "action": "read"})
         for headers in (
             {
@@ -722,9 +728,13 @@ action.* = write
         assert_conventional(self, fetch(self.metrics_port, "/metrics")[2])
 
     def test_metrics_are_served_only_to_allowed_addresses(self):
-        """Runs in a private network namespace with three addresses: the enforcement point, Prometheus and another host."""
+        """Runs in a private network namespace with three addresses: the enforcement point, Prometheus and another
+        host."""
         point, prometheus, other = "192.0.2.1", "192.0.2.10", "192.0.2.11"
-        begin = f'ip link set lo up && for a in {point} {prometheus} {other}; do ip addr add $a/32 dev lo; done && exec "$@"'
+        begin = (
+            f"ip link set lo up && for a in {point} {prometheus} {other}; do ip addr add $a/32 dev lo; "
+            'done && exec "$@"'
+        )
         inside = ["unshare", "--net", "sh", "-c", begin, "sh"]
         if subprocess.run([*inside, "true"], capture_output=True).returncode != 0:
             self.skipTest("networks can't be made here: run as root")

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests Enforcement.Subscribe with real processes: registration, snapshots, failover, fencing, deregistration and protocol violations."""
+"""Tests Enforcement.Subscribe with real processes: registration, snapshots, failover, fencing, deregistration and
+protocol violations."""
 
 import os
 import queue
@@ -7,7 +8,7 @@ import threading
 import time
 import unittest
 
-from harness import Cluster, eventually, grpc, messages, principal, refused, services
+from harness import Cluster, eventually, grpc, messages, principal, refused
 from point import EVERY_LEVEL
 
 STOP = object()

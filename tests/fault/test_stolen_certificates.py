@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests attackers that use the peer protocol with a stolen node certificate: that of a machine that was never added, of a removed node, or
-of a member."""
+"""Tests attackers that use the peer protocol with a stolen node certificate: that of a machine that was never added, of
+a removed node, or of a member."""
 
 import importlib
 import pathlib
@@ -13,14 +13,15 @@ import tempfile
 import time
 import unittest
 
-import hostile as h
 from hostile import Cluster, eventually, principal
 from harness import generated, run_protoc
 
 HELLO = """syntax = "proto3";
 message Hello {
-  uint64 version = 1; string cluster = 2; uint64 node = 3; fixed64 instance = 4; string refusal = 5; fixed64 directory_id = 6;
-  uint64 log_term = 7; uint64 log_index = 8; uint64 level = 9; string release = 10; uint64 found_term = 11; uint64 found_index = 12;
+  uint64 version = 1; string cluster = 2; uint64 node = 3; fixed64 instance = 4; string refusal = 5;
+  fixed64 directory_id = 6;
+  uint64 log_term = 7; uint64 log_index = 8; uint64 level = 9; string release = 10; uint64 found_term = 11;
+  uint64 found_index = 12;
   bytes members = 13; uint64 members_index = 14;
 }"""
 NEVER_ADDED = 9
@@ -50,7 +51,8 @@ def claims(*members):
 
 
 class Link:
-    """A connection to `node` that impersonates node `thief`. `like` is the Hello of a member whose disk the attacker has also read."""
+    """A connection to `node` that impersonates node `thief`. `like` is the Hello of a member whose disk the attacker
+    has also read."""
 
     def __init__(self, cluster, thief, node, like=None):
         certificate, key, authorities = cluster.pki.files(f"node{thief}")
@@ -111,8 +113,8 @@ class StolenCertificates(unittest.TestCase):
         cluster.assert_one_history()
 
     def speak(self, cluster, thief):
-        """Impersonates a new member that leads the current or the next term. Sends an operator's command, malformed bytes, and a time ten
-        days ahead."""
+        """Impersonates a new member that leads the current or the next term. Sends an operator's command, malformed
+        bytes, and a time ten days ahead."""
         ahead_us = int((time.time() + 864_000) * 1e6)
         for node in cluster.nodes:
             for later in (0, 1):

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests the scan for standing access (access that Lapse did not grant) on real servers: the findings that the proxy and the provisioner report,
-the accounts that they ignore, and their report when a scan fails."""
+"""Tests the scan for standing access (access that Lapse did not grant) on real servers: the findings that the proxy and
+the provisioner report, the accounts that they ignore, and their report when a scan fails."""
 
 import contextlib
 import json
@@ -111,7 +111,8 @@ PLANTED = """
 CREATE ROLE boss SUPERUSER; CREATE ROLE maker CREATEROLE; CREATE ROLE copier LOGIN REPLICATION;
 CREATE ROLE analysts; GRANT pg_read_all_data TO analysts; GRANT CONNECT ON DATABASE orders TO analysts;
 CREATE ROLE analyst LOGIN; GRANT analysts TO analyst;
-CREATE ROLE by_hand; GRANT orders_read TO by_hand; GRANT UPDATE (state) ON orders TO by_hand; GRANT CREATE ON SCHEMA public TO by_hand;
+CREATE ROLE by_hand; GRANT orders_read TO by_hand; GRANT UPDATE (state) ON orders TO by_hand;
+GRANT CREATE ON SCHEMA public TO by_hand;
 GRANT SELECT ON pg_authid TO by_hand; GRANT SELECT, DELETE ON orders TO dev1; GRANT SELECT ON orders TO PUBLIC;
 CREATE TABLE notes (); ALTER TABLE notes OWNER TO by_hand;
 ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO analysts;
@@ -165,14 +166,17 @@ class OnPostgresql(WithAPoint):
     def setUp(self):
         self.resource, (self.metrics_port,) = f"db/prod/{self._testMethodName[-40:].strip('_')}", free_ports(1)
         self.sql(
-            "CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write; CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN;"
-            "CREATE TABLE orders (id int, state text); GRANT SELECT ON orders TO orders_read, app; GRANT CONNECT ON DATABASE orders TO app;"
+            "CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write; "
+            "CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN;"
+            "CREATE TABLE orders (id int, state text); GRANT SELECT ON orders TO orders_read, app; "
+            "GRANT CONNECT ON DATABASE orders TO app;"
             + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner")
         )
         self.addCleanup(
             self.sql,
             """DROP SCHEMA public CASCADE; CREATE SCHEMA public; DO $$ DECLARE name text; BEGIN
-            FOR name IN SELECT rolname FROM pg_roles WHERE oid >= 16384 LOOP EXECUTE format('DROP OWNED BY %I; DROP ROLE %1$I', name); END LOOP; END $$""",
+            FOR name IN SELECT rolname FROM pg_roles WHERE oid >= 16384
+              LOOP EXECUTE format('DROP OWNED BY %I; DROP ROLE %1$I', name); END LOOP; END $$""",
         )
 
     def provisioner(self, more=""):
@@ -181,8 +185,14 @@ class OnPostgresql(WithAPoint):
                 cluster,
                 self.resource[8:],
                 f"""[metrics]\nlisten = 127.0.0.1:{self.metrics_port}
-[database orders]\nkind = postgresql\nresource = {self.resource}\nserver = {self.server.conninfo("lapse_provisioner", "orders")}
-role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{documents.block("docs/guides/lifecycle.md", "expected-superusers")}{more}""",
+[database orders]
+kind = postgresql
+resource = {self.resource}
+server = {self.server.conninfo("lapse_provisioner", "orders")}
+role.read = orders_read
+role.write = orders_write
+account.dev1 = user:dev1
+{documents.block("docs/guides/lifecycle.md", "expected-superusers")}{more}""",
             )
         )
         self.point.wait_settled()
@@ -206,9 +216,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 
         self.sql(PLANTED)
         before = self.sql(CATALOGS)
-        self.wait_for_findings(
-            FOUND
-        )  # dev1 can connect only through the role that Lapse granted, so the login is not a finding.
+        # dev1 can connect only through the role that Lapse granted, so the login is not a finding.
+        self.wait_for_findings(FOUND)
         output, code = self.point.check(standing=True)
         self.assertEqual(self.sql(CATALOGS), before, "the scan must not remove anything")
         self.assertRegex(output, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
@@ -249,8 +258,10 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_access_through_lapse_roles_or_expected_accounts_is_found(self):
         self.provisioner()
         self.sql(
-            """CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE; GRANT SELECT ON orders TO "PUBLIC";
-                    GRANT pg_read_all_data TO eve; UPDATE pg_auth_members SET grantor = 'lapse_provisioner'::regrole WHERE member = 'eve'::regrole;
+            """CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE;
+                    GRANT SELECT ON orders TO "PUBLIC";
+                    GRANT pg_read_all_data TO eve;
+                    UPDATE pg_auth_members SET grantor = 'lapse_provisioner'::regrole WHERE member = 'eve'::regrole;
                     GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
                     ALTER ROLE orders_write LOGIN; ALTER ROLE app BYPASSRLS"""
         )
@@ -278,17 +289,21 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_indirect_access_to_data_and_superuser_privileges_is_found(self):
         self.provisioner()
         self.sql(
-            "GRANT CREATE ON SCHEMA public TO orders_read; GRANT USAGE ON SCHEMA public TO PUBLIC; GRANT CONNECT ON DATABASE orders TO dev1; INSERT INTO orders VALUES (7)"
+            "GRANT CREATE ON SCHEMA public TO orders_read; GRANT USAGE ON SCHEMA public TO PUBLIC; "
+            "GRANT CONNECT ON DATABASE orders TO dev1; INSERT INTO orders VALUES (7)"
         )
         # PostgreSQL checks whether the owner of an aggregate may run its function, not whether the caller may.
         self.sql(
-            """SET ROLE orders_read; CREATE FUNCTION peek(int) RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT max(id) FROM public.orders';
+            """SET ROLE orders_read; CREATE FUNCTION peek(int) RETURNS int LANGUAGE sql SECURITY DEFINER
+                      AS 'SELECT max(id) FROM public.orders';
                     REVOKE ALL ON FUNCTION peek FROM PUBLIC; CREATE AGGREGATE total(*) (SFUNC = peek, STYPE = int)"""
         )
         self.assertEqual(self.server.psql("dev1", "SELECT total(*)", "orders").stdout.strip(), "7")
         self.sql(
-            """CREATE ROLE boss SUPERUSER; GRANT boss, pg_execute_server_program TO app; CREATE FOREIGN DATA WRAPPER files; GRANT USAGE ON FOREIGN DATA WRAPPER files TO dev1;
-                    CREATE FUNCTION any_file(text) RETURNS text LANGUAGE internal AS 'pg_read_file_all'; CREATE TYPE span AS RANGE (subtype = int); CREATE EXTENSION citext"""
+            """CREATE ROLE boss SUPERUSER; GRANT boss, pg_execute_server_program TO app;
+                    CREATE FOREIGN DATA WRAPPER files; GRANT USAGE ON FOREIGN DATA WRAPPER files TO dev1;
+                    CREATE FUNCTION any_file(text) RETURNS text LANGUAGE internal AS 'pg_read_file_all';
+                    CREATE TYPE span AS RANGE (subtype = int); CREATE EXTENSION citext"""
         )
         wanted = {
             "login dev1 may log in",
@@ -301,7 +316,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         }
         if int(self.sql("SHOW server_version_num")) >= 150000:
             self.sql(
-                "GRANT ALTER SYSTEM ON PARAMETER archive_command TO app; GRANT SET ON PARAMETER lo_compat_privileges TO dev1"
+                "GRANT ALTER SYSTEM ON PARAMETER archive_command TO app; "
+                "GRANT SET ON PARAMETER lo_compat_privileges TO dev1"
             )
             wanted |= {
                 "superuser app has ALTER SYSTEM on parameter archive_command",
@@ -310,9 +326,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.wait_for_findings(wanted)
 
     def test_unchanged_findings_are_reported_again_within_an_hour(self):
-        self.provisioner(
-            "standing-interval-ms = 3599900\n"
-        )  # With this interval, the next regular scan would be too late.
+        # With this interval, the next regular scan would be too late.
+        self.provisioner("standing-interval-ms = 3599900\n")
         self.wait_for_findings([])
         first = scan_of(self.resource)
 
@@ -325,7 +340,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 
     def test_leaver_is_identified_and_first_seen_survives_restarts(self):
         self.sql(
-            "CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; CREATE ROLE held LOGIN"
+            "CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; "
+            "CREATE ROLE held LOGIN"
         )
         self.provisioner("user = p_${name}\nstanding-interval-ms = 200\n")
         self.wait_for_findings([])
@@ -364,7 +380,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             def freeze_a_scan():
                 """Freezes the scan's backend process, so that the server's own timeouts cannot cancel it."""
                 for pid in self.sql(
-                    "SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: scan' AND wait_event_type = 'Lock'"
+                    "SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: "
+                    "scan' AND wait_event_type = 'Lock'"
                 ).split():
                     with contextlib.suppress(ProcessLookupError):
                         os.kill(int(pid), signal.SIGSTOP)
@@ -388,7 +405,9 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_truncated_list_is_marked_and_keeps_the_most_urgent_findings(self):
         self.sql(
             """CREATE ROLE zz SUPERUSER; DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('CREATE ROLE r%s', n);
-                    END LOOP; FOR n IN 1..46 LOOP EXECUTE format('CREATE SCHEMA s%s; GRANT CREATE ON SCHEMA s%1$s TO r1; CREATE TABLE s%1$s.t (); GRANT SELECT ON s%1$s.t TO %s', n,
+                    END LOOP; FOR n IN 1..46
+                      LOOP EXECUTE format('CREATE SCHEMA s%s; GRANT CREATE ON SCHEMA s%1$s TO r1;
+                        CREATE TABLE s%1$s.t (); GRANT SELECT ON s%1$s.t TO %s', n,
                     (SELECT string_agg('r' || m, ',') FROM generate_series(1, 46) m)); END LOOP; END $$"""
         )
         self.provisioner()
@@ -404,15 +423,25 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 
     def test_proxy_reports_the_same_findings(self):
         self.sql(
-            """DROP OWNED BY lapse_provisioner; DROP ROLE lapse_provisioner; REVOKE orders_read FROM orders_write; ALTER ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
-                    CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy; GRANT CONNECT ON DATABASE orders TO lapse_proxy"""
+            """DROP OWNED BY lapse_provisioner; DROP ROLE lapse_provisioner; REVOKE orders_read FROM orders_write;
+                    ALTER ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
+                    CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;
+                    GRANT CONNECT ON DATABASE orders TO lapse_proxy"""
         )
         certificate, key, ca_file = cluster.pki.files("proxy1")
         file = cluster.dir / "proxy.conf"
         file.write_text(
-            f"""[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}
+            f"""[cluster]
+endpoints = {cluster.nodes[0].endpoint}
+certificate = {certificate}
+key = {key}
+ca-file = {ca_file}
 [point]\nid = proxy\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n[proxy]\nlisten = 127.0.0.1:{free_ports(1)[0]}
-[database orders]\nresource = {self.resource}\nserver = unix:{self.server.socket}\nrole.read = orders_read\n{documents.block("docs/guides/lifecycle.md", "expected-superusers")}"""
+[database orders]
+resource = {self.resource}
+server = unix:{self.server.socket}
+role.read = orders_read
+{documents.block("docs/guides/lifecycle.md", "expected-superusers")}"""
         )
         self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", "--config", file))
         eventually("the enforcement point is ready", lambda: "deciding" in self.point.log())
@@ -432,7 +461,8 @@ class OnMariadb(WithAPoint):
     def test_missing_rights_then_a_clean_server_then_each_kind(self):
         server, self.resource = self.enterContext(Mariadb()), "db/prod/maria"
         server.sql(
-            "CREATE DATABASE orders; CREATE TABLE orders.orders (id int, state text); CREATE ROLE orders_read; GRANT SELECT ON orders.* TO orders_read;"
+            "CREATE DATABASE orders; CREATE TABLE orders.orders (id int, state text); CREATE ROLE orders_read; "
+            "GRANT SELECT ON orders.* TO orders_read;"
             "CREATE USER dev1, app; GRANT SELECT ON orders.* TO app; CREATE PROCEDURE orders.pay() DO 0;"
             + documents.block("docs/man/lapse-provisioner.5", "CREATE USER lapse_provisioner").replace(
                 " IDENTIFIED VIA unix_socket", ""
@@ -444,7 +474,8 @@ class OnMariadb(WithAPoint):
             Provisioner(
                 cluster,
                 "maria",
-                f"[database orders]\nkind = mariadb\nresource = {self.resource}\nserver = {options}\nrole.read = orders_read\n"
+                f"[database orders]\nkind = mariadb\nresource = {self.resource}\nserver = {options}\n"
+                "role.read = orders_read\n"
                 "expected = app\nexpected-superusers = root\n",
             )
         )
@@ -466,14 +497,21 @@ class OnMariadb(WithAPoint):
         )
 
         server.sql(
-            """CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%', frozen ACCOUNT LOCK; ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%' ACCOUNT UNLOCK;
-                      GRANT ALL ON *.* TO boss; GRANT FILE, SELECT ON *.* TO files; CREATE ROLE analysts; GRANT orders_read TO analysts; GRANT analysts TO analyst;
-                      GRANT orders_read TO by_hand@'10.%'; GRANT UPDATE (state), DELETE ON orders.orders TO frozen; GRANT EXECUTE ON PROCEDURE orders.pay TO frozen;
-                      GRANT INSERT ON orders.* TO PUBLIC; GRANT PROXY ON app TO frozen; GRANT SELECT ON orders.orders TO lapse_provisioner;
+            """CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%', frozen ACCOUNT LOCK;
+                    ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%' ACCOUNT UNLOCK;
+                      GRANT ALL ON *.* TO boss; GRANT FILE, SELECT ON *.* TO files; CREATE ROLE analysts;
+                      GRANT orders_read TO analysts; GRANT analysts TO analyst;
+                      GRANT orders_read TO by_hand@'10.%'; GRANT UPDATE (state), DELETE ON orders.orders TO frozen;
+                      GRANT EXECUTE ON PROCEDURE orders.pay TO frozen;
+                      GRANT INSERT ON orders.* TO PUBLIC; GRANT PROXY ON app TO frozen;
+                      GRANT SELECT ON orders.orders TO lapse_provisioner;
                       INSERT INTO mysql.db (Host, Db, User, Select_priv) VALUES ('%', 'orders', 'no_account', 'Y')"""
         )
         cluster.call("operator", "Locks", "Offboard", subject="user:fired", reason="has left")
-        catalogs = "CHECKSUM TABLE mysql.global_priv, mysql.db, mysql.tables_priv, mysql.columns_priv, mysql.procs_priv, mysql.roles_mapping, mysql.proxies_priv"
+        catalogs = (
+            "CHECKSUM TABLE mysql.global_priv, mysql.db, mysql.tables_priv, mysql.columns_priv, mysql.procs_priv, "
+            "mysql.roles_mapping, mysql.proxies_priv"
+        )
         before = server.sql(catalogs)
         self.wait_for_findings(
             {
@@ -508,7 +546,8 @@ class OnMariadb(WithAPoint):
         # The findings below are reported even for an account that the `expected` setting lists.
         found = {line for line in lines(self.resource) if "PROXY" not in line}
         server.sql(
-            "REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost"
+            "REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; "
+            "GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost"
         )
         found |= {
             "superuser dba has SUPER",
@@ -523,8 +562,8 @@ class OnMariadb(WithAPoint):
         }
         self.wait_for_findings(found)
 
-        # A manually granted role stays on the list, even if its user has had a grant and a restart has erased the server's record of which roles
-        # Lapse granted.
+        # A manually granted role stays on the list, even if its user has had a grant and a restart has erased the
+        # server's record of which roles Lapse granted.
         grant = cluster.request_active(resource=self.resource, actions=["read"], subject="user:by_hand")
         cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed")
         eventually(

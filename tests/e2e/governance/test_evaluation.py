@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tests of the agent: AuthZEN, bearer tokens in the Authorization header, and the detection of a cluster that was restored from an old backup."""
+"""Tests of the agent: AuthZEN, bearer tokens in the Authorization header, and the detection of a cluster that was
+restored from an old backup."""
 
 import base64
 import json
@@ -12,7 +13,6 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-import harness
 from harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, principal, spiffe_id
 from probe import cli
 from proxies import Process, fetch

@@ -10,7 +10,8 @@ from visitor import Visitor
 
 # Returns everything that the browser has stored or requested for this site.
 TRACES = """Promise.all([indexedDB.databases(), caches.keys()]).then(stores => arguments[0](JSON.stringify(
-  [stores, {...sessionStorage}, {...localStorage}, location.href, history.state, performance.getEntries().map(entry => entry.name)])))"""
+  [stores, {...sessionStorage}, {...localStorage}, location.href, history.state,
+   performance.getEntries().map(entry => entry.name)])))"""
 
 
 class Connect(WithDatabase, Accessible):
@@ -31,7 +32,10 @@ class Connect(WithDatabase, Accessible):
 
     def copy(self, visitor, start):
         """Presses the Copy button of the text that begins with `start`, and returns the content of the clipboard."""
-        find = "return [...document.querySelectorAll('dialog .command')].find(it => it.innerText.startsWith(arguments[0]))?.querySelector('button')"
+        find = (
+            "return [...document.querySelectorAll('dialog .command')].find(it => "
+            "it.innerText.startsWith(arguments[0]))?.querySelector('button')"
+        )
         visitor.browser.execute_cdp_cmd(
             "Browser.grantPermissions", {"permissions": ["clipboardReadWrite", "clipboardSanitizedWrite"]}
         )
@@ -95,10 +99,12 @@ class Connect(WithDatabase, Accessible):
 
     def test_logout_warns_if_the_console_has_lost_the_login(self):
         dev = self.log_in("dev5")
-        # Omit the cookie only from the logout. After a real restart, the page could show the login form before the button is pressed.
+        # Omit the cookie only from the logout. After a real restart, the page could show the login form before the
+        # button is pressed.
         dev.browser.execute_script(
             """const send = fetch;
-          window.fetch = (path, options) => send(path, path === '/console/logout' ? { ...options, credentials: 'omit' } : options)"""
+          window.fetch = (path, options) =>
+            send(path, path === '/console/logout' ? { ...options, credentials: 'omit' } : options)"""
         )
         dev.press("Log out")
         dev.sees("Log in", "has not confirmed the logout")

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
-"""Tests `lapse evidence` on a real cluster. It shows the timeline of a grant, the receipts of its enforcement points, and any missing evidence."""
+"""Tests `lapse evidence` on a real cluster. It shows the timeline of a grant, the receipts of its enforcement points,
+and any missing evidence."""
 
 import json
 import pathlib
 import re
-import shutil
 import sys
 import tempfile
 import time

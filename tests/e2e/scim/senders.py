@@ -1,4 +1,5 @@
-"""SCIM clients that send the messages shown in the documentation of Entra, Okta and authentik, and a test cluster that accepts them."""
+"""SCIM clients that send the messages shown in the documentation of Entra, Okta and authentik, and a test cluster that
+accepts them."""
 
 import base64
 import collections
@@ -12,6 +13,9 @@ import urllib.parse
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "login"))
 from login_cluster import Issuer, LoginCluster, Person  # noqa: E402, F401
 from harness import WAIT_TIMEOUT_S, free_ports  # noqa: E402
+
+# The tests import these classes through this module, which sets the module path.
+__all__ = ["Issuer", "Person"]
 
 USER, GROUP = (f"urn:ietf:params:scim:schemas:core:2.0:{name}" for name in ("User", "Group"))
 ENTERPRISE = "urn:ietf:params:scim:schemas:extension:enterprise:2.0:User"
