@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/fatal.h"
 
 int slice_compare(struct slice a, struct slice b)
 {
@@ -170,10 +171,8 @@ void blob_unref(struct blob *blob)
 
 static void *abort_if_null(void *pointer)
 {
-    if (pointer == NULL) {
-        fputs("lapse: out of memory\n", stderr);
-        abort();
-    }
+    if (pointer == NULL)
+        fatal_abort("out of memory");
     return pointer;
 }
 

@@ -10,6 +10,9 @@ base_lib = static_library('lapse-base', files(
   override_options: busy_options, dependencies: [uv_dep, ssl_dep, inih_dep, threads_dep])
 base_dep = declare_dependency(link_with: base_lib, dependencies: [uv_dep, ssl_dep, inih_dep, threads_dep])
 
+# Compiled into each executable. In a library, its pthread_create would override that of every application.
+crash_sources = files('crash.c')
+
 # A separate library, so that liblapse does not depend on libsystemd.
 notify_deps = [base_dep, systemd_dep]
 notify_lib = static_library('lapse-notify', 'notify.c', c_args: features['systemd'] ? '-DLAPSE_SYSTEMD' : [],

@@ -6,6 +6,7 @@
 #include <sysexits.h>
 
 #include "base/check.h"
+#include "base/crash.h"
 #include "base/log.h"
 #include "base/suggest.h"
 
@@ -73,6 +74,7 @@ static bool is_help_requested(int n, char **args)
 
 int main(int argc, char **argv)
 {
+    crash_install_handler("lapsed", LAPSE_VERSION);
     if (argc < 2 || argv[1][0] == '-')
         return lapsed_run(argc - 1, argv + 1);
     for (size_t i = 0; i < ARRAY_LEN(commands); i++)

@@ -6,6 +6,8 @@
 #include "node/limits.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -112,6 +114,12 @@ static void log_dns_cache_error(const char *message)
     log_warn("cannot save the DNS cache", LOG_STR("error", message));
 }
 
+static bool are_core_dumps_requested(void)
+{
+    const char *value = getenv("LAPSE_CORE_DUMPS");
+    return value != NULL && strcmp(value, "yes") == 0;
+}
+
 int lapsed_serve(const struct lapsed_service *service)
 {
     struct node *node = NULL;
@@ -124,7 +132,9 @@ int lapsed_serve(const struct lapsed_service *service)
     /* Disable core dumps, because memory holds private keys and grants. Make new files private to this user. */
     const struct rlimit none = {0, 0};
     (void)umask(077);
-    if (!service->core_dumps && setrlimit(RLIMIT_CORE, &none) != 0)
+    if (are_core_dumps_requested())
+        log_warn("core dumps are allowed");
+    else if (!service->core_dumps && setrlimit(RLIMIT_CORE, &none) != 0)
         log_warn("cannot disable core dumps");
     raise_descriptors(&config);
     log_info("starting", LOG_STR("version", LAPSE_VERSION), LOG_STR("data_dir", service->config->data_dir));

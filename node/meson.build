@@ -61,7 +61,7 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
   c_args: version_args, implicit_include_directories: false, dependencies: node_deps)
 node_dep = declare_dependency(link_with: node_lib, sources: [lease_codecs[0], audit_codecs[0]], dependencies: node_deps)
 
-lapsed = executable('lapsed',
+lapsed = executable('lapsed', crash_sources,
   files('lapsed.c', 'lapsed_await.c', 'lapsed_check.c', 'lapsed_data.c', 'lapsed_dev.c', 'lapsed_inspect.c', 'lapsed_restore.c', 'lapsed_run.c', 'lapsed_serve.c',
     'lapsed_signals.c'),
   c_args: version_args, implicit_include_directories: false, dependencies: node_dep, install: true, install_dir: get_option('sbindir'))

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/crash.h"
 #include "base/sha256.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
@@ -266,5 +267,6 @@ const struct cli_command *const cli_commands[] = {&command_login, NULL};
 
 int main(int argc, char **argv)
 {
+    crash_install_handler("lapse-login", lapse_version());
     return cli_executable_main(argc, argv, cmd_login);
 }

@@ -1,4 +1,5 @@
 /* lapse, the command-line client. See cli.h for an overview. */
+#include "base/crash.h"
 #include "client/cli/cli.h"
 #include "client/cli/executable.h"
 #include "client/cli/id_suffix.h"
@@ -14,6 +15,7 @@ int main(int argc, char **argv)
     static struct cli cli;
     static char version[] = "version";
     struct lapse_error error;
+    crash_install_handler("lapse", lapse_version());
     init_run_as_pid_one();
     signal(SIGPIPE, SIG_IGN);
     /* Freeing the tables of OpenSSL at exit would only delay the exit. */

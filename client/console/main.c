@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/crash.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/console/browser_address.h"
@@ -88,5 +89,6 @@ const struct cli_command *const cli_commands[] = {&command_console, NULL};
 
 int main(int argc, char **argv)
 {
+    crash_install_handler("lapse-console", lapse_version());
     return cli_executable_main(argc, argv, connect_and_serve);
 }

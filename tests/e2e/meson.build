@@ -74,3 +74,10 @@ test('many points, all that a cluster takes', many_points_bench, suite: ['e2e', 
 test('bench peers', python, args: [files('test_bench_peers.py'), '-v'], suite: ['e2e', 'once'], timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: lapse_bench)
 test('minimal build', python, args: [files('test_minimal_build.py')], suite: ['e2e', 'once', 'long'], timeout: 1800)
+# Without optimization, the compiler keeps the faults and their stack frames.
+crash_probe = executable('crash-probe', 'crash_probe.c', crash_sources, dependencies: base_dep,
+  c_args: ['-U_FORTIFY_SOURCE', '-Wno-unused-parameter'], override_options: 'optimization=0')
+test('crash reports', python, args: [files('test_crash.py'), '-v', 'Reports'], suite: ['e2e', 'once'], timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [crash_probe, lapsed, lapse_exe])
+test('crash handlers', python, args: [files('test_crash.py'), '-v', 'OtherHandlers'], suite: 'e2e', timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [crash_probe, lapsed, liblapse, pam_lapse])

@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/crash.h"
 #include "client/enforce/agent/agent.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
@@ -44,5 +45,6 @@ const struct cli_command *const cli_commands[] = {&command_agent, NULL};
 
 int main(int argc, char **argv)
 {
+    crash_install_handler("lapse-agent", lapse_version());
     return cli_executable_main(argc, argv, cmd_agent);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/crash.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/enforce/mcp/gateway.h"
@@ -59,6 +60,7 @@ const struct cli_command *const cli_commands[] = {&command_mcp, NULL};
 
 int main(int argc, char **argv)
 {
+    crash_install_handler("lapse-mcp", lapse_version());
     if (argc > 0 && strcmp(argv[0], SERVER_KEEPER_NAME) == 0) {
         signal(SIGPIPE, SIG_IGN);
         return server_keeper_main(argv + 1);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
+#include "base/crash.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/enforce/probe/probe.h"
@@ -42,5 +43,6 @@ const struct cli_command *const cli_commands[] = {&command_probe, NULL};
 
 int main(int argc, char **argv)
 {
+    crash_install_handler("lapse-probe", lapse_version());
     return cli_executable_main(argc, argv, cmd_probe);
 }

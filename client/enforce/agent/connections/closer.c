@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
@@ -75,7 +76,20 @@ static int try_closing(struct sockets *sockets)
     return failed;
 }
 
-/* Restricts the process to the system calls read, write and exit_group. */
+/* Allows the system calls of the crash handler (base/crash.c). None of them can affect another process. */
+static bool allow_crash_report(scmp_filter_ctx filter)
+{
+    static const int calls[] = {SCMP_SYS(getpid), SCMP_SYS(gettid), SCMP_SYS(rt_sigaction), SCMP_SYS(rt_sigprocmask),
+                                SCMP_SYS(timer_settime)};
+    for (size_t i = 0; i < ARRAY_LEN(calls); i++)
+        if (seccomp_rule_add(filter, SCMP_ACT_ALLOW, calls[i], 0) != 0)
+            return false;
+    return seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(tgkill), 1, SCMP_A0(SCMP_CMP_EQ, getpid())) == 0 &&
+           seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(timer_create), 1, SCMP_A0(SCMP_CMP_EQ, CLOCK_MONOTONIC)) ==
+               0;
+}
+
+/* Restricts the process to the system calls read, write and exit_group, and to those of a crash report. */
 static bool confine_process(void)
 {
     static const int calls[] = {SCMP_SYS(read), SCMP_SYS(write), SCMP_SYS(exit_group)};
@@ -83,7 +97,7 @@ static bool confine_process(void)
     bool good = filter != NULL && keep_capabilities(1ULL << CAP_NET_ADMIN) && prctl(PR_SET_DUMPABLE, 0) == 0;
     for (size_t i = 0; i < ARRAY_LEN(calls) && good; i++)
         good = seccomp_rule_add(filter, SCMP_ACT_ALLOW, calls[i], 0) == 0;
-    return good && seccomp_load(filter) == 0; /* Loading the filter also sets no_new_privs. */
+    return good && allow_crash_report(filter) && seccomp_load(filter) == 0; /* Loading also sets no_new_privs. */
 }
 
 bool closer_has_port(const struct closer_ports *ports, uint16_t port)
