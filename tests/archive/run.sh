@@ -155,8 +155,7 @@ round_plan() {
 }
 
 machines_begin_debian13 ca-certificates,curl,libnss-myhostname,libnss-systemd,openssl,postgresql
-mapfile -t missing < <(missing_packages busybox-static dnsmasq-base)
-[ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
+install_missing busybox-static dnsmasq-base
 chmod 755 "$work"
 archive=$("$root/scripts/archive" "${1:-$root/build}" "$work/out")
 [ $# -gt 1 ] || set -- "" contents busybox debian13 plan client

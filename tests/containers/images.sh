@@ -11,10 +11,8 @@ base_image=localhost/lapse-test-debian:12
 postgres_image=localhost/lapse-test-postgres:15
 
 images_begin() {
-  local missing
   [ "$(id -u)" -eq 0 ] || die "only root can build the test images; run: sudo $0"
-  mapfile -t missing < <(missing_packages podman runc netavark aardvark-dns iptables debootstrap ca-certificates)
-  [ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
+  install_missing podman runc netavark aardvark-dns iptables debootstrap ca-certificates
   mkdir -p "$images_cache/tmp"
   export CONTAINERS_STORAGE_CONF=$images_cache/storage.conf CONTAINERS_CONF=$images_cache/containers.conf
   cat >"$CONTAINERS_STORAGE_CONF" <<END

@@ -13,8 +13,7 @@ case ${1:-} in
 esac
 
 images_begin
-mapfile -t missing < <(missing_packages podman-compose nginx postgresql)
-[ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
+install_missing podman-compose nginx postgresql
 
 # The tests have no network access, so this step fills the layer cache for the builds that they run.
 log=$images_cache/build.log

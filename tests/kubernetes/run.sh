@@ -16,9 +16,8 @@ done
 export LAPSE_BUILD=${LAPSE_BUILD:-$root/build}
 [[ -x $LAPSE_BUILD/client/lapse && -x $LAPSE_BUILD/node/lapsed ]] || die "$LAPSE_BUILD has no Lapse; build it: scripts/build"
 images_begin
-mapfile -t missing < <(missing_packages etcd-server containerd containernetworking-plugins dnsmasq-base busybox-static jq openssl \
-  prometheus python3-yaml)
-[ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
+install_missing etcd-server containerd containernetworking-plugins dnsmasq-base busybox-static jq openssl \
+  prometheus python3-yaml
 
 LAPSE_IMAGES=$(mktemp -d)
 export LAPSE_IMAGES

@@ -40,8 +40,7 @@ machines_begin_debian13() {
 
 machines_prepare() {
   [ "$(id -u)" -eq 0 ] || die "only root can start containers; run: sudo $0"
-  mapfile -t missing < <(missing_packages debootstrap systemd-container util-linux iproute2)
-  [ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
+  install_missing debootstrap systemd-container util-linux iproute2
   work=$(mktemp -d -p /var/tmp lapse-machines.XXXXXX)
   switch=$(basename "$work")
   trap machines_end EXIT

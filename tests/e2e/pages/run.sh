@@ -16,8 +16,7 @@ build=${LAPSE_BUILD:-$root/build}
 
 wanted=(chromium chromium-driver fonts-dejavu-core python3-selenium python3-jwcrypto)
 command -v npm >/dev/null || wanted+=(nodejs npm)
-mapfile -t missing < <(missing_packages "${wanted[@]}")
-[ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
+install_missing "${wanted[@]}"
 
 # axe-core detects accessibility problems.
 axe=$build/axe-core

@@ -16,8 +16,7 @@ build=${LAPSE_BUILD:-$root/build}
 wanted=(glewlwyd chromium chromium-driver python3-selenium postgresql python3-jwcrypto)
 command -v node >/dev/null || wanted+=(nodejs)
 command -v npm >/dev/null || wanted+=(npm)
-mapfile -t missing < <(missing_packages "${wanted[@]}")
-[ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
+install_missing "${wanted[@]}"
 
 # The version below is the latest that runs on Debian 12's Node.js.
 provider=$build/oidc-provider
