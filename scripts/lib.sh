@@ -23,7 +23,7 @@ minimal_packages=(
   libyaml-dev zlib1g-dev
 )
 # The packages that scripts/test needs without arguments.
-quick_test_packages=("${minimal_packages[@]}" libcriterion-dev python3-grpcio python3-grpc-tools)
+quick_test_packages=("${minimal_packages[@]}" bc libcriterion-dev python3-grpcio python3-grpc-tools sqlite3)
 # The packages that a complete build needs.
 packages=("${quick_test_packages[@]}" libmariadb-dev libpam0g-dev libsystemd-dev clang libclang-rt-dev git)
 # The packages that scripts/build-libraft needs.
