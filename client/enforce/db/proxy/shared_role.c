@@ -65,7 +65,7 @@ static lapse_result run_statements(PGconn *connection, const char *sql, char nam
     PGresult *answer = PQexec(connection, sql);
     bool has_rows = PQresultStatus(answer) == PGRES_TUPLES_OK,
          good = has_rows || PQresultStatus(answer) == PGRES_COMMAND_OK;
-    if (has_rows) {
+    if (has_rows && session != NULL) {
         (void)snprintf(names, NAMES_SIZE, "%s", PQgetvalue(answer, 0, 0));
         session->accepts_passwords = *PQgetvalue(answer, 0, 2) != 't';
         (void)snprintf(session->log_id, sizeof session->log_id, "%llx.%x", strtoull(PQgetvalue(answer, 0, 3), NULL, 10),
