@@ -180,7 +180,9 @@ static const struct object *store_expiry(struct store *store, struct role_expiry
     name_roles(expiry, roles_bound(&store->roles, expiry->member));
     const struct object object = object_of(store, expiry);
     objects_write(store, &object);
-    return role_expiries_find(store, object.name);
+    const struct object *stored = role_expiries_find(store, object.name);
+    expiry->member = stored->name;
+    return stored;
 }
 
 /* Sets the member's roles. `ended` is the cause to report if the member thereby loses its admin roles. */
