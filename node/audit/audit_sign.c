@@ -126,7 +126,7 @@ lapse_result audit_key_open(const char *dir, struct audit_key **key, struct laps
     char path[600], public_path[600];
     EVP_PKEY *pair = NULL;
     struct audit_key *opened = NULL;
-    lapse_result result = lapse_ok();
+    lapse_result result;
     (void)snprintf(path, sizeof path, "%s/audit.key", dir);
     (void)snprintf(public_path, sizeof public_path, "%s/audit.pub", dir);
     FILE *file = fopen(path, "re");

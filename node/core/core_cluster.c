@@ -304,7 +304,7 @@ void core_cluster_add_node(struct core_call *call)
         return;
     }
     CHECK(slice_to_cstr(call->node.address, address, sizeof address));
-    lapse_result begun = lapse_ok();
+    lapse_result begun;
     if (is_member_at(call->core, call->node.id, address))
         begun = lapse_ok(); /* The call is a retry. */
     else if (call->node.update_address)
