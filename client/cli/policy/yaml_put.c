@@ -115,12 +115,11 @@ static lapse_result put_flow(const struct policy_patterns *strings, struct buf *
 static lapse_result put_strings(const struct policy_patterns *strings, unsigned indent, struct buf *out)
 {
     size_t len = 0;
-    lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < strings->n; i++)
         len += strings->items[i].len + 2;
     if (len <= FLOW_MAX)
         return put_flow(strings, out);
-    result = buf_append(out, "\n", 1);
+    lapse_result result = buf_append(out, "\n", 1);
     for (uint32_t i = 0; i < strings->n && lapse_is_ok(result); i++) {
         result = buf_printf(out, "%*s- ", (int)indent + 2, "");
         if (lapse_is_ok(result))
