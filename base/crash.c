@@ -82,12 +82,13 @@ static _Unwind_Reason_Code print_frame(struct _Unwind_Context *context, void *ar
     return *n_printed < FRAMES_MAX ? _URC_NO_REASON : _URC_END_OF_STACK;
 }
 
-/* Moves the context back to the caller after a call through a null pointer, where the unwinder cannot start. */
-static void undo_null_call(ucontext_t *context)
+/* Moves the context to the caller after a call through an invalid pointer, where the unwinder cannot start. */
+static void undo_invalid_call(ucontext_t *context)
 {
 #ifdef __x86_64__
     greg_t *registers = context->uc_mcontext.gregs;
-    if (registers[REG_RIP] == 0) {
+    struct dl_find_object object;
+    if (_dl_find_object((void *)registers[REG_RIP], &object) != 0) {
         registers[REG_RIP] = *(greg_t *)registers[REG_RSP] - 1;
         registers[REG_RSP] += sizeof(greg_t);
     }
@@ -103,7 +104,7 @@ static void print_report(const siginfo_t *info, ucontext_t *context)
         print_line("%s", fatal_message);
     print_line("crashed with SIG%s%s, version %s, build ID %s", sigabbrev_np(info->si_signo),
                is_external ? " (sent by another process)" : "", program.version, program.build_id);
-    undo_null_call(context);
+    undo_invalid_call(context);
     (void)_Unwind_Backtrace(print_frame, &(int){0});
 }
 

@@ -93,7 +93,7 @@ class Test:
         ]
         # Tests in different suites can have the same name.
         suite = min(self.suites - {"once", "long"} or self.suites)
-        command = ["meson", "test", "-v", "-C", os.path.relpath(build), f"--suite={suite}", self.name]
+        command = ["meson", "test", "-v", "-t0", "-C", os.path.relpath(build), f"--suite={suite}", self.name]
         selections = [[f"--test-args={case}"] for case in self.failed_cases()[:RERUN_COMMANDS_MAX]]
         selections = selections or [[arg for arg in args if arg.startswith("--test-args=")]]
         return [" ".join([*variables, shlex.join(command + selection)]) for selection in selections]

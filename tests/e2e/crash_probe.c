@@ -17,7 +17,7 @@
 
 static const char *scenario;
 static int *volatile null_pointer;
-static void (*volatile null_function)(void);
+static void (*volatile invalid_function)(void);
 static pthread_barrier_t barrier;
 
 static bool is_scenario(const char *name)
@@ -104,8 +104,10 @@ static void *run_scenario(void *arg)
         (void)overflow_stack();
     if (is_scenario("overwritten"))
         overwrite_return_address();
-    if (is_scenario("null-call"))
-        null_function();
+    if (is_scenario("heap-call"))
+        invalid_function = (void (*)(void))mem_calloc(1, 64);
+    if (is_scenario("null-call") || is_scenario("heap-call"))
+        invalid_function();
     write_to_null();
     return arg;
 }

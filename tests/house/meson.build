@@ -1,4 +1,4 @@
-# Checks of the repository: its dependency rules, format and documents.
+# Checks of the repository: its dependency rules and documents.
 test('includes follow the layering', python, args: [files('check_includes.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('calls follow the layering', python, args: [files('check_calls.py'), meson.project_build_root()], suite: 'house', timeout: 900)
 test('guarantees name their tests', python, args: [files('check_guarantees.py'), meson.project_source_root()], suite: 'house', timeout: 900)

@@ -32,7 +32,7 @@ KUBELET_SYSCTLS = {
     "kernel/keys/root_maxkeys": 1000000,
     "kernel/keys/root_maxbytes": 25000000,
 }
-WAIT_TIMEOUT_S = 300
+WAIT_TIMEOUT_S = int(os.environ.get("LAPSE_WAIT_TIMEOUT_S") or 300)
 
 
 def run(*args, check=True, input=""):

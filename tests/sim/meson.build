@@ -19,7 +19,7 @@ sim_exe = executable('lapse-sim',
 quick += sim_exe
 checked += sim_exe
 
-test('sim of the replicas', sim_exe, args: ['--seeds', '20'], suite: 'quick', timeout: 0)
+test('sim of the replicas', sim_exe, args: ['--seeds', '20'], suite: 'quick', timeout: 1200)
 
 # These tests run more than 700 fixed seeds, and scripts/test --all adds new ones. A failure prints its seed and the command that replays it.
 sim_tests = {
