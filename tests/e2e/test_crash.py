@@ -56,7 +56,7 @@ class Reports(unittest.TestCase):
             ("null", SIGSEGV, "write_to_null"),
             ("overflow", SIGSEGV, "overflow_stack"),
             ("check", SIGABRT, "fatal_abort"),
-            *([("null-call", SIGSEGV, "run_scenario")] if os.uname().machine == "x86_64" else []),
+            *((call, SIGSEGV, "run_scenario") for call in ("null-call", "heap-call") if os.uname().machine == "x86_64"),
         ]:
             for where in [], ["thread"], ["fork"]:
                 with self.subTest(scenario=scenario, where=where):
