@@ -52,7 +52,7 @@ class Arguments(unittest.TestCase):
 
     def test_wrong_arguments_are_rejected(self):
         for arguments, error in {
-            "--suite unti": 'unknown suite "unti"; the suites are: unit ',
+            "--suite unti": 'unknown suite "unti"; the suites are: quick unit ',
             "--suite @": 'unknown suite "@"',
             "--suite": "--suite requires a name",
             "--suite --full": "--suite requires a name",
@@ -206,6 +206,7 @@ program = executable('cases', 'cases.c', dependencies: dependency('criterion'))
 alias_target('quick', program)
 test('c cases', program, suite: 'quick')
 test('python cases', find_program('python3'), args: files('cases.py'), suite: 'quick')
+test('another suite', program, suite: 'e2e')
 """,
         "cases.c": """#include <criterion/criterion.h>
 #include <unistd.h>
