@@ -14,13 +14,21 @@
  *   snapshot_end   sets the position
  *
  * If a node violates this order, or sends another epoch without a resync, the watch closes the stream and resumes from
- * its position. */
+ * its position.
+ *
+ * A message may have been buffered for any length of time, so its arrival does not prove that the watch is fresh. The
+ * watch therefore reads *checkpoints*. A checkpoint is the revision that a linearizable read returns, and the local
+ * time at which that read was sent. Once the position reaches the revision, every event that was committed before that
+ * time has been delivered. A stale watch keeps its stream, so that it can catch up. */
+#include "client/lib/watch.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/lib/api.h"
 #include "client/lib/client.h"
 
@@ -28,13 +36,23 @@
 #define PROGRESS_MIN_MS 100
 #define PROGRESS_MAX_MS 60000
 #define SILENCES_MAX 3 /* The stream times out after this many intervals of progress_ms without a message. */
+/* Time that a checkpoint may take to be read and reached, in addition to the wait for the next progress message. */
+#define CHECKPOINT_MARGIN_MS 2000
 
 #define WATCH_PATH "/lapse.v1.Grants/Watch"
+/* Every role may call Preview. Unlike List, it ignores the option `stale`. Unlike Check, it records no refusal. */
+#define CHECKPOINT_PATH "/lapse.v1.Grants/Preview"
+
+struct checkpoint {
+    uint64_t epoch, revision;
+    int64_t sent_ms;
+};
 
 struct lapse_watch {
     struct client_task start_task, stop_task;
     TAILQ_ENTRY(lapse_watch) entry; /* In client->watches. */
-    /* Reference count: one for the client until the timer is closed, and one for the caller's handle. */
+    /* Reference count: one for the client until the timer is closed, one for the caller's handle, and one for a
+     * checkpoint read in flight. */
     _Atomic uint32_t refs;
     _Atomic bool ended;
     struct lapse_client *client;
@@ -46,7 +64,7 @@ struct lapse_watch {
      * request. */
     struct lapse_watch_options options;
     struct pending pending;
-    uv_timer_t silence;
+    uv_timer_t timer;
     struct grpc_request *running;
     struct link_connection *connection;
     char endpoint[LINK_ENDPOINT_SIZE];
@@ -58,6 +76,15 @@ struct lapse_watch {
     uint64_t stream_revision; /* Revision of the current stream's latest event. */
     int64_t heard_ms;
     struct lapse_error fault; /* Why the watch is closing the stream; its code is OK otherwise. */
+
+    struct pending read_pending;
+    struct grpc_request *read; /* The checkpoint read in flight, or NULL. */
+    struct link_connection *read_connection;
+    int64_t read_sent_ms;
+    struct checkpoint checkpoint; /* The checkpoint that the position has yet to reach; its epoch is 0 if none. */
+    int64_t verified_ms;          /* All events that were committed before this local time have been delivered. */
+    int64_t positioned_ms;        /* When the current stream first had a position; 0 until then. */
+    bool is_stale;
 };
 
 static void watch_unref(struct lapse_watch *watch)
@@ -68,11 +95,157 @@ static void watch_unref(struct lapse_watch *watch)
     free(watch);
 }
 
+struct delivered_status {
+    struct lapse_watch_status summary;
+    bool is_stale;
+};
+
+bool watch_status_is_stale(const struct lapse_watch_status *status)
+{
+    return ((const struct delivered_status *)status)->is_stale;
+}
+
 static void report_status(struct lapse_watch *watch, bool connected, const char *message)
 {
-    struct lapse_watch_status status = {connected, watch->endpoint, message};
+    const struct delivered_status status = {{connected, watch->endpoint, message},
+                                            watch->is_stale && watch->running != NULL};
     if (watch->callbacks.on_status != NULL)
-        watch->callbacks.on_status(watch->arg, &status);
+        watch->callbacks.on_status(watch->arg, &status.summary);
+}
+
+/* Returns whether the watch has a stream whose messages it still delivers. */
+static bool is_streaming(const struct lapse_watch *watch)
+{
+    return watch->running != NULL && !watch->stopping && !watch->client->ending && watch->fault.code == LAPSE_OK;
+}
+
+/* --- Freshness ---------------------------------------------------------------------------------------------------- */
+
+static bool is_fresh(const struct lapse_watch *watch)
+{
+    return watch->verified_ms != 0 &&
+           clock_boot_ms() - watch->verified_ms <= (int64_t)watch->options.progress_ms + CHECKPOINT_MARGIN_MS;
+}
+
+/* Returns the age at which a watch is reported as stale. A healthy watch reaches twice progress_ms. */
+static int64_t stale_age_ms(const struct lapse_watch *watch)
+{
+    return (int64_t)watch->options.progress_ms * SILENCES_MAX + CHECKPOINT_MARGIN_MS;
+}
+
+/* Returns the local time at which the watch becomes stale, or INT64_MAX if no such report is due. */
+static int64_t stale_from_ms(const struct lapse_watch *watch)
+{
+    if (watch->is_stale || watch->positioned_ms == 0)
+        return INT64_MAX;
+    return max_i64(watch->verified_ms, watch->positioned_ms) + stale_age_ms(watch);
+}
+
+static void report_stale(struct lapse_watch *watch)
+{
+    char message[LINK_ENDPOINT_SIZE + 160];
+    (void)snprintf(message, sizeof message,
+                   "the watch is stale: events from %s may be delayed by more than %" PRId64
+                   " ms. Check the network and the program that reads the events",
+                   watch->endpoint, stale_age_ms(watch));
+    report_status(watch, false, message);
+}
+
+/* Consumes the checkpoint if the position has reached it, and reports when the watch becomes stale or fresh again. */
+static void update_freshness(struct lapse_watch *watch)
+{
+    if (watch->checkpoint.epoch != watch->options.epoch) {
+        watch->checkpoint.epoch = 0;
+    } else if (watch->checkpoint.epoch != 0 && watch->options.revision >= watch->checkpoint.revision) {
+        watch->verified_ms = watch->checkpoint.sent_ms;
+        watch->checkpoint.epoch = 0;
+    }
+    if (watch->is_stale && is_fresh(watch)) {
+        watch->is_stale = false;
+        report_status(watch, true, "");
+    } else if (clock_boot_ms() >= stale_from_ms(watch)) {
+        watch->is_stale = true;
+        report_stale(watch);
+    }
+}
+
+/* Passes the checkpoint to all watches of the client. A watch keeps an earlier checkpoint until it has reached it,
+ * because a watch that lags slightly might never reach the newest. */
+static void on_checkpoint(struct grpc_request *request, struct slice bytes)
+{
+    struct lapse_watch *reader = grpc_request_owner(request), *watch;
+    struct lapse_preview response;
+    struct lapse_error error;
+    if (!lapse_is_ok(codec_decode(&schema_preview, bytes, &response, &error)))
+        return;
+    TAILQ_FOREACH (watch, &reader->client->watches, entry)
+        if (is_streaming(watch) && watch->created && watch->checkpoint.epoch == 0) {
+            watch->checkpoint = (struct checkpoint){response.epoch, response.revision, reader->read_sent_ms};
+            update_freshness(watch);
+        }
+    codec_release(&schema_preview, &response);
+}
+
+/* Releases a checkpoint read. If it has failed, a later message of the stream starts the next read. */
+static void on_checkpoint_end(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
+{
+    struct lapse_watch *watch = grpc_request_owner(request);
+    (void)message;
+    (void)sent;
+    watch->read = NULL;
+    link_call_ended(watch->read_connection, code != LAPSE_UNAVAILABLE);
+    client_process_queue(watch->client);
+    watch_unref(watch);
+}
+
+static void send_read(struct pending *pending)
+{
+    static const struct grpc_request_handler handler = {on_checkpoint, on_checkpoint_end, NULL};
+    static const struct lapse_preview_item item = {.resource = "checkpoint", .action = "read"};
+    const struct lapse_preview_args args = {.items = &item, .n_items = 1};
+    struct lapse_watch *watch = CONTAINER_OF(pending, struct lapse_watch, read_pending);
+    struct buf request;
+    buf_init(&request, LIMIT_MESSAGE_IN);
+    lapse_result result = codec_encode(&schema_preview_args, &args, &request);
+    CHECK(lapse_is_ok(result));
+    watch->read_sent_ms = clock_boot_ms();
+    result = link_call(watch->client->link, CHECKPOINT_PATH, NULL, buf_slice(&request), stale_age_ms(watch), &handler,
+                       watch, &watch->read, &watch->read_connection);
+    buf_free(&request);
+    if (lapse_is_ok(result))
+        atomic_fetch_add(&watch->refs, 1);
+}
+
+static void ignore_read_failure(struct pending *pending, const struct lapse_error *why)
+{
+    (void)pending;
+    (void)why;
+}
+
+/* Queues a checkpoint read, unless the client already has one. Many watches thus occupy only one more stream. */
+static void read_checkpoint(struct lapse_watch *watch)
+{
+    static const struct pending_ops ops = {send_read, ignore_read_failure, ignore_read_failure};
+    const struct lapse_watch *other;
+    TAILQ_FOREACH (other, &watch->client->watches, entry)
+        if (other->read != NULL || other->read_pending.waiting)
+            return;
+    watch->read_pending = (struct pending){.ops = &ops, .deadline_ms = INT64_MAX};
+    client_wait(watch->client, &watch->read_pending);
+}
+
+/* Updates the freshness after a message, and reads the checkpoint that the next progress message will reach. Events
+ * also start reads, because a node sends no progress message while it has a backlog. */
+static void verify_freshness(struct lapse_watch *watch, const struct watch_message *message)
+{
+    update_freshness(watch);
+    if (watch->in_snapshot || (watch->callbacks.on_progress == NULL && watch->callbacks.on_status == NULL))
+        return;
+    if (watch->positioned_ms == 0)
+        watch->positioned_ms = watch->heard_ms;
+    if (watch->checkpoint.epoch == 0 &&
+        (!message->has_event || watch->heard_ms - watch->read_sent_ms >= watch->options.progress_ms))
+        read_checkpoint(watch);
 }
 
 /* --- Finishing ---------------------------------------------------------------------------------------------------- */
@@ -87,7 +260,7 @@ static void finish_watch(struct lapse_watch *watch, const struct lapse_error *wh
     CHECK(watch->running == NULL && !watch->pending.waiting && !atomic_load(&watch->ended));
     atomic_store(&watch->ended, true);
     TAILQ_REMOVE(&watch->client->watches, watch, entry);
-    uv_close((uv_handle_t *)&watch->silence, on_timer_closed);
+    uv_close((uv_handle_t *)&watch->timer, on_timer_closed);
     if (watch->callbacks.on_end != NULL)
         watch->callbacks.on_end(watch->arg, why);
 }
@@ -181,7 +354,9 @@ static void handle_progress(struct lapse_watch *watch, const struct watch_messag
         return;
     }
     move_to(watch, message->epoch, message->progress.revision);
-    report_progress(watch, message->epoch, &message->progress);
+    update_freshness(watch);
+    if (is_fresh(watch))
+        report_progress(watch, message->epoch, &message->progress);
 }
 
 static void handle_snapshot_item(struct lapse_watch *watch, const struct watch_message *message)
@@ -218,7 +393,10 @@ static void handle_message(struct lapse_watch *watch, const struct watch_message
         watch->was_in_place = true;
         watch->pending.attempts = 0;
         link_succeeded(watch->client->link);
-        report_status(watch, true, "");
+        if (watch->is_stale)
+            report_stale(watch);
+        else
+            report_status(watch, true, "");
         if (watch->options.snapshot) {
             if (watch->snapshot_partial)
                 begin_snapshot(watch, "the connection was lost during the snapshot");
@@ -248,13 +426,15 @@ static void on_message(struct grpc_request *request, struct slice bytes)
     struct watch_message message;
     struct lapse_error error;
     watch->heard_ms = clock_boot_ms();
-    if (watch->stopping || watch->client->ending || watch->fault.code != LAPSE_OK)
+    if (!is_streaming(watch))
         return;
     if (!lapse_is_ok(codec_decode(&schema_watch_message, bytes, &message, &error))) {
         cancel_stream(watch, error.message);
         return;
     }
     handle_message(watch, &message);
+    if (is_streaming(watch))
+        verify_freshness(watch, &message);
     codec_release(&schema_watch_message, &message);
 }
 
@@ -286,7 +466,11 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
         (void)lapse_fail(&why, code, "%s: %s", watch->endpoint,
                          code == LAPSE_OK ? "the node closed the stream" : message);
     watch->running = NULL;
-    uv_timer_stop(&watch->silence);
+    uv_timer_stop(&watch->timer);
+    if (watch->read_pending.waiting)
+        client_wait_end(client, &watch->read_pending);
+    if (watch->read != NULL)
+        grpc_request_cancel(watch->read);
     link_call_ended(watch->connection, code != LAPSE_UNAVAILABLE && watch->fault.code == LAPSE_OK);
     if (watch->stopping || client->ending) {
         finish_stopped(watch);
@@ -299,15 +483,18 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     client_process_queue(client);
 }
 
-/* Cancels the stream if no message has arrived within the timeout, and otherwise sets the timer to that timeout. A
- * frozen node cannot close the stream itself, and a proxy in front of it may keep the connection alive. */
-static void check_silence(uv_timer_t *timer)
+/* Reports a stale watch, and cancels the stream if no message has arrived within the timeout. A frozen node cannot
+ * close the stream itself, and a proxy in front of it may keep the connection alive. */
+static void check_timeouts(uv_timer_t *timer)
 {
     struct lapse_watch *watch = timer->data;
     const int64_t timeout_ms = (int64_t)watch->options.progress_ms * SILENCES_MAX;
     const int64_t remaining_ms = watch->heard_ms + timeout_ms - clock_boot_ms();
     if (remaining_ms > 0) {
-        CHECK(uv_timer_start(timer, check_silence, (uint64_t)remaining_ms, 0) == 0);
+        if (is_streaming(watch) && watch->created)
+            update_freshness(watch);
+        const int64_t delay_ms = min_i64(remaining_ms, max_i64(stale_from_ms(watch) - clock_boot_ms(), 1));
+        CHECK(uv_timer_start(timer, check_timeouts, (uint64_t)delay_ms, 0) == 0);
         return;
     }
     char reason[64];
@@ -322,6 +509,8 @@ static void open_stream(struct pending *pending)
     struct lapse_watch *watch = CONTAINER_OF(pending, struct lapse_watch, pending);
     watch->created = watch->in_snapshot = false;
     watch->stream_revision = 0;
+    watch->checkpoint.epoch = 0;
+    watch->positioned_ms = 0;
     watch->fault.code = LAPSE_OK;
     watch->heard_ms = clock_boot_ms();
     struct buf request;
@@ -337,7 +526,7 @@ static void open_stream(struct pending *pending)
     }
     CHECK(
         slice_to_cstr(slice_str(link_connection_endpoint(watch->connection)), watch->endpoint, sizeof watch->endpoint));
-    CHECK(uv_timer_start(&watch->silence, check_silence, watch->options.progress_ms, 0) == 0);
+    CHECK(uv_timer_start(&watch->timer, check_timeouts, watch->options.progress_ms, 0) == 0);
 }
 
 static void on_failure(struct pending *pending, const struct lapse_error *why)
@@ -365,8 +554,8 @@ static void run_start(struct client_task *task)
 {
     struct lapse_watch *watch = CONTAINER_OF(task, struct lapse_watch, start_task);
     struct lapse_client *client = watch->client;
-    CHECK(uv_timer_init(client_thread_loop(client->thread), &watch->silence) == 0);
-    watch->silence.data = watch;
+    CHECK(uv_timer_init(client_thread_loop(client->thread), &watch->timer) == 0);
+    watch->timer.data = watch;
     TAILQ_INSERT_TAIL(&client->watches, watch, entry);
     if (client->ending)
         finish_stopped(watch);

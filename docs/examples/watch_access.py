@@ -13,7 +13,13 @@ from lapse.v1 import grant_pb2, grants_pb2, grants_pb2_grpc, objects_pb2
 
 SUBJECT, RESOURCE, ACTION = sys.argv[1:]
 PROGRESS_MS = 1000
-TOLERANCE_S = 3  # Access is denied if the last progress message is older than this.
+TOLERANCE_S = 5  # Access is denied if the cache may lack an event that is older than this.
+DRIFT = 1 + 1 / 48  # Cluster time may run this much faster than the local clock.
+
+
+def now():
+    """Returns the local time in seconds. Unlike time.monotonic, this clock continues while the machine is suspended."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def covers(pattern, resource):
@@ -21,24 +27,27 @@ def covers(pattern, resource):
 
 
 class Cache:
-    """The grants and locks that one stream has delivered."""
+    """The grants and locks that the watch has delivered."""
 
     def __init__(self):
-        self.grants, self.locks, self.is_complete = {}, {}, False
-        # The local time and the cluster time of the last progress message.
-        self.progress_at, self.progress_ms = (
-            None,
-            0,
-        )
+        self.grants, self.locks = {}, {}
+        self.epoch = self.revision = 0  # The position. It is 0 until a snapshot is complete.
+        # The local time and the cluster time of the newest checkpoint that the position has reached.
+        self.verified_at, self.verified_ms = float("-inf"), 0
+
+    def verify(self, checkpoint, sent_at):
+        """Returns whether the position has reached the checkpoint. If so, the cache is current as of `sent_at`."""
+        is_reached = self.epoch == checkpoint.epoch and self.revision >= checkpoint.revision
+        if is_reached:
+            self.verified_at, self.verified_ms = sent_at, checkpoint.time_ms
+        return is_reached
 
     def apply(self, message):
         kind, event = message.WhichOneof("kind"), message.event
+        if kind in ("event", "progress", "snapshot_end"):
+            self.epoch, self.revision = message.epoch, getattr(message, kind).revision
         if kind == "resync":
             self.__init__()
-        elif kind == "snapshot_end":
-            self.is_complete = True
-        elif kind == "progress":
-            self.progress_at, self.progress_ms = time.monotonic(), message.progress.time_ms
         elif kind == "snapshot_grant" or event.HasField("grant"):
             grant = event.grant if kind == "event" else message.snapshot_grant
             if grant.revision >= self.grants.get(grant.id, grant).revision:
@@ -64,14 +73,10 @@ class Cache:
         )
 
     def allows(self):
-        if (
-            not self.is_complete
-            or self.progress_at is None
-            or time.monotonic() - self.progress_at > TOLERANCE_S
-            or self.is_locked()
-        ):
+        age_s = (now() - self.verified_at) * DRIFT
+        if age_s > TOLERANCE_S or self.is_locked():
             return False
-        now_ms = self.progress_ms + 1000 * (time.monotonic() - self.progress_at)
+        now_ms = self.verified_ms + 1000 * age_s
         # This example cannot verify a binding or count uses, so it ignores grants that have either.
         return any(
             grant.subject == SUBJECT
@@ -93,21 +98,34 @@ def receive(stream, messages):
     messages.put(None)
 
 
-def decide_from(channel):
-    """Yields the current decision at least ten times a second, until the stream fails or is silent for too long."""
-    request = grants_pb2.WatchRequest(scope={"resource": RESOURCE}, snapshot=True, progress_ms=PROGRESS_MS)
-    cache, messages, received_at = Cache(), queue.Queue(), time.monotonic()
-    threading.Thread(
-        target=receive, args=(grants_pb2_grpc.GrantsStub(channel).Watch(request), messages), daemon=True
-    ).start()
-    while time.monotonic() - received_at < 3 * PROGRESS_MS / 1000:
+def decide_from(stub, cache):
+    """Yields the current decision at least ten times a second, until the stream fails, is silent or is stale."""
+    start = {"epoch": cache.epoch, "revision": cache.revision} if cache.epoch else {"snapshot": True}
+    stream = stub.Watch(grants_pb2.WatchRequest(scope={"resource": RESOURCE}, progress_ms=PROGRESS_MS, **start))
+    messages = queue.Queue()
+    threading.Thread(target=receive, args=(stream, messages), daemon=True).start()
+    # A checkpoint is the response to a linearizable read. Only its position and time are used.
+    preview = grants_pb2.PreviewRequest(items=[{"resource": "checkpoint", "action": "read"}])
+    read, sent_at = None, float("-inf")
+    received_at = positioned_at = now()
+    while now() - received_at < 3 * PROGRESS_MS / 1000:
         try:
             if (message := messages.get(timeout=0.1)) is None:
                 return
             cache.apply(message)
-            received_at = time.monotonic()
+            received_at = now()
         except queue.Empty:
             pass
+        if read and read.done() and (read.exception() or cache.verify(read.result(), sent_at)):
+            read = None
+        if not cache.epoch:
+            read, positioned_at = None, now()  # A snapshot has no time limit, because it cannot be resumed.
+        elif now() - max(cache.verified_at, positioned_at) > TOLERANCE_S:
+            print("the watch is stale: resuming at the next node", file=sys.stderr)
+            return
+        elif not read and now() - sent_at >= PROGRESS_MS / 2000:
+            sent_at = now()
+            read = stub.Preview.future(preview, timeout=TOLERANCE_S)
         yield cache.allows()
 
 
@@ -116,10 +134,13 @@ def decide():
         pathlib.Path(os.environ[name]).read_bytes() for name in ("LAPSE_CA_FILE", "LAPSE_KEY", "LAPSE_CERTIFICATE")
     )
     credentials = grpc.ssl_channel_credentials(*files)
+    cache = Cache()
     for endpoint in itertools.cycle(os.environ["LAPSE_ENDPOINTS"].split(",")):
         with grpc.secure_channel(endpoint, credentials) as channel:
-            yield from decide_from(channel)
-        yield False
+            yield from decide_from(grants_pb2_grpc.GrantsStub(channel), cache)
+        if not cache.epoch:
+            cache = Cache()  # Discard an incomplete snapshot.
+        yield cache.allows()
         time.sleep(0.1)
 
 

@@ -5,12 +5,17 @@ gap."""
 import contextlib
 import itertools
 import json
+import queue
 import signal
+import socket
 import subprocess
+import sys
+import threading
 import time
 import unittest
 
-from harness import DOMAIN, LAPSE, Cluster, eventually, grpc, generated, messages, principal, refused
+from harness import DOMAIN, LAPSE, ROOT, Cluster, eventually, grpc, generated, messages, principal, refused
+from proxies import Process
 from test_json import Api
 
 LAG_MS, WATCHES_PER_CONNECTION = 2000, 112
@@ -392,6 +397,143 @@ class NodeFailures(unittest.TestCase):
 
     def test_G7_fresh_the_command_leaves_a_frozen_leader_which_reports_no_stale_progress(self):
         self.check_freeze(is_leader=True)
+
+
+class Link:
+    """A relay to a node with a round trip of 200 ms. `rate` limits the bytes per second that the client receives."""
+
+    ONE_WAY_S = 0.1
+
+    def __init__(self, node):
+        self.node, self.rate = node, None
+        self.listener = socket.create_server((node.host, 0))
+        self.endpoint = f"{node.host}:{self.listener.getsockname()[1]}"
+        self.sockets = [self.listener]
+        self.spawn(self.accept)
+
+    def spawn(self, function, *args):
+        def run():
+            with contextlib.suppress(OSError):
+                function(*args)
+
+        threading.Thread(target=run, daemon=True).start()
+
+    def accept(self):
+        while True:
+            client = self.listener.accept()[0]
+            server = socket.create_connection((self.node.host, self.node.client_port))
+            self.sockets += client, server
+            for source, target in (client, server), (server, client):
+                chunks = queue.Queue()
+                self.spawn(self.receive, source, chunks)
+                self.spawn(self.send, chunks, target, target is client)
+
+    def receive(self, source, chunks):
+        try:
+            while data := source.recv(4096):
+                chunks.put((time.monotonic() + self.ONE_WAY_S, data))
+        finally:
+            chunks.put(None)
+
+    def send(self, chunks, target, is_limited):
+        for due, data in iter(chunks.get, None):
+            time.sleep(max(0, due - time.monotonic()))
+            target.sendall(data)
+            if is_limited and (rate := self.rate):
+                time.sleep(len(data) / rate)
+        target.shutdown(socket.SHUT_RDWR)
+
+    def close(self):
+        for connection in self.sockets:
+            with connection, contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+
+
+class SlowLinks(unittest.TestCase):
+    """The throttled streams are never silent, and contain progress messages, so no timeout detects their delay."""
+
+    RESOURCE = "web/reports"
+
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster())
+        self.slow, self.fast = (self.enterContext(contextlib.closing(Link(node))) for node in self.cluster.nodes[:2])
+
+    def start(self, name, links, *command):
+        environment = self.cluster.environment("proxy1")
+        environment["LAPSE_ENDPOINTS"] = ",".join(link.endpoint for link in links)
+        variables = [f"{key}={value}" for key, value in environment.items() if key.startswith(("LAPSE_", "XDG_"))]
+        process = Process(name, self.cluster.dir, "env", f"PYTHONPATH={generated()}", *variables, *command).start()
+        self.addCleanup(process.stop, signal.SIGKILL)
+        return process
+
+    def start_command(self, name, link):
+        command = self.start(name, [link], LAPSE, "watch", "--progress", "--endpoints", link.endpoint)
+        eventually("the command watches", lambda: "-- at" in command.log())
+        return command
+
+    def start_example(self, name, *links):
+        path = ROOT / "docs/examples/watch_access.py"
+        example = self.start(name, links, sys.executable, path, "user:dev1", self.RESOURCE, "read")
+        eventually("the example allows access", lambda: self.allows(example))
+        return example
+
+    def allows(self, example):
+        return [line for line in example.log().splitlines() if line in ("allow", "deny")][-1:] == ["allow"]
+
+    def emit_event(self):
+        """Requests a grant that stays pending. Its event has about 1.3 kB."""
+        terms = dict(subject=principal("dev2"), resource=self.RESOURCE, actions=["read"], duration_ms=600_000)
+        return self.cluster.grants("dev2", "Request", justification="x" * 1000, **terms)
+
+    def emit_events_until(self, what, condition, interval_s):
+        """Emits an event per interval. Unlike a burst, this keeps the stream's TLS records small."""
+        next_at = time.monotonic()
+
+        def attempt():
+            nonlocal next_at
+            if time.monotonic() >= next_at:
+                next_at += interval_s
+                self.emit_event()
+            return condition()
+
+        eventually(what, attempt)
+
+    def test_G7_fresh_the_command_reports_a_slow_link_and_catches_up(self):
+        control, command = self.start_command("control", self.fast), self.start_command("command", self.slow)
+        self.slow.rate = 1000
+        self.emit_events_until("the command is stale", lambda: "the watch is stale" in command.log(), 0.2)
+        last = self.emit_event()
+        self.slow.rate = None
+        eventually("the command prints the last event", lambda: last.grant.id in command.log())
+        eventually("progress resumes", lambda: "-- at" in command.log().partition("has caught up")[2])
+        while_stale = command.log().partition("is stale")[2].partition("has caught up")[0]
+        self.assertIn("REQUESTED", while_stale)
+        self.assertNotIn("-- at", while_stale)
+        eventually("the control prints the last event", lambda: last.grant.id in control.log())
+        self.assertEqual(command.log().count("REQUESTED"), control.log().count("REQUESTED"))
+        self.assertNotIn("stale", control.log())
+
+    def test_G7_fresh_the_example_denies_access_on_a_slow_link(self):
+        self.cluster.request_active(resource=self.RESOURCE)
+        control, example = self.start_example("control", self.fast), self.start_example("example", self.slow)
+        self.slow.rate = 2000
+        self.emit_events_until("the example denies access", lambda: not self.allows(example), 0.33)
+        eventually("the control allows access", lambda: self.allows(control))
+        self.slow.rate = None
+        eventually("the example catches up", lambda: self.allows(example))
+
+    def test_G7_fresh_the_example_completes_a_slow_snapshot_and_resumes_at_another_node(self):
+        self.cluster.request_active(resource=self.RESOURCE)
+        for _ in range(100):
+            self.emit_event()
+        self.slow.rate = 16_000  # The snapshot takes longer than the example's tolerance.
+        self.fast.rate = 4000  # A snapshot would time out here, because one TLS record takes 4 s.
+        example = self.start_example("example", self.slow, self.fast)
+        self.slow.close()
+        self.cluster.lapse("operator", "lock", "subject", "user:dev1", "--reason", "test", "--yes")
+        eventually("the example denies access", lambda: not self.allows(example))
+        self.cluster.lapse("operator", "unlock", "subject:user:dev1", "--reason", "test")
+        eventually("the example resumes", lambda: self.allows(example))
 
 
 if __name__ == "__main__":

@@ -15,6 +15,7 @@
 #include "client/audit/reports/exposure_trail.h"
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
+#include "client/lib/watch.h"
 
 #define WAKE SIGUSR1
 #define REMIND_US (60ll * 1000 * 1000)
@@ -29,6 +30,7 @@ struct watching {
     bool done;
     struct lapse_error why; /* LAPSE_OK if the watch completed normally. */
     int64_t reported_us;    /* When the lost connection was last reported; 0 while connected. */
+    bool is_stale;          /* The watch was reported as stale, and has not caught up. */
 };
 
 static void finish_watch(struct watching *w, const struct lapse_error *why)
@@ -282,21 +284,29 @@ static void on_progress(void *arg, uint64_t epoch, uint64_t revision, int64_t ti
     flush_output(w);
 }
 
-/* Reports a lost connection immediately, and then once a minute. The client reconnects automatically. */
+/* Reports when the watch becomes stale, and when it has caught up. Reports a lost connection immediately, and then once
+ * a minute. The client reconnects automatically. */
 static void on_status(void *arg, const struct lapse_watch_status *status)
 {
     struct watching *w = arg;
-    int64_t now_us = clock_boot_us();
-    if (is_done(w) || (!status->connected && w->reported_us != 0 && now_us - w->reported_us < REMIND_US))
+    const int64_t now_us = clock_boot_us();
+    const bool is_stale = watch_status_is_stale(status);
+    if (is_done(w))
         return;
-    if (!status->connected) {
-        fputs("lapse: not connected, retrying: ", stderr);
+    if (status->connected) {
+        if (w->is_stale)
+            fputs("lapse: the watch has caught up\n", stderr);
+        else if (w->reported_us != 0)
+            fputs("lapse: reconnected; no event was missed\n", stderr);
+        w->is_stale = false;
+        w->reported_us = 0;
+    } else if (is_stale || w->reported_us == 0 || now_us - w->reported_us >= REMIND_US) {
+        fputs(is_stale ? "lapse: " : "lapse: not connected, retrying: ", stderr);
         output_text(stderr, status->message);
         fputc('\n', stderr);
-    } else if (w->reported_us != 0) {
-        fputs("lapse: reconnected; no event was missed\n", stderr);
+        w->is_stale = w->is_stale || is_stale;
+        w->reported_us = is_stale ? 0 : now_us;
     }
-    w->reported_us = status->connected ? 0 : now_us;
 }
 
 static void on_end(void *arg, const struct lapse_error *why)
@@ -397,6 +407,9 @@ const struct cli_command command_watch = {
                "watch stopped, the command prints \"resync\" and then all grants and locks in scope again.\n\n"
                "The command switches to another node, and reports this on standard error, when its node has no quorum "
                "or lags by more than 2 s, does not respond to a ping within 4 s, or sends no message for 15 s.\n\n"
+               "If the output may be more than 17 s behind the cluster, for example on a slow link, the command "
+               "reports on standard error that the watch is stale, and continues. --progress prints a heartbeat only "
+               "if the output is at most 7 s behind.\n\n"
                "--resource selects every grant and lock that overlaps the resource. Locks on subjects and logins are "
                "in every scope. Only enforcers, approvers, operators and auditors receive locks.\n\n"
                "With --snapshot, --limit 0 exits after the snapshot.",

@@ -241,9 +241,9 @@ const char *lapse_event_type_name(enum lapse_event_type type);
 
 /* The state of a watch's connection. */
 struct lapse_watch_status {
-    bool connected;       /* If false, the watch is reconnecting. */
+    bool connected;       /* If false, the watch is reconnecting or stale. */
     const char *endpoint; /* The current or last node; "" before the first connection. */
-    const char *message;  /* Why the watch is not connected; "" if it is. */
+    const char *message;  /* Why `connected` is false; "" otherwise. */
 };
 
 /* Each member may be NULL. `arg` is the argument of lapse_watch_start. */
@@ -260,10 +260,10 @@ struct lapse_watch_callbacks {
     /* The snapshot is complete, and the events after `revision` follow. A grant or lock in the snapshot may already be
      * newer than `revision`; ignore the events up to its own revision. */
     void (*on_snapshot_end)(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms);
-    /* All events in the scope up to `revision` have been delivered, including all that were committed until 2 s before
-     * `time_ms`. For a watch that starts from now, the first call only reports the starting position. */
+    /* All events up to `revision` have been delivered, including all that are older than `progress_ms` plus 2 s. A
+     * delayed watch gets no calls. For a watch that starts from now, the first call only reports the position. */
     void (*on_progress)(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms);
-    /* The watch has connected, or its connection has failed. */
+    /* The watch has connected or disconnected, is stale (3 * `progress_ms` + 2 s behind), or has caught up. */
     void (*on_status)(void *arg, const struct lapse_watch_status *status);
     /* Runs exactly once, as the last callback; `arg` may be freed here. `why->code` is CANCELLED after lapse_watch_stop
      * or lapse_client_free. Otherwise it is an error that a retry cannot fix, such as PERMISSION_DENIED,
