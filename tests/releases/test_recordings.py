@@ -159,6 +159,9 @@ class Recordings:
         kinds for later steps."""
 
         def kind_of(response):
+            if "snapshot_grant" in response:  # The order of a snapshot's grants is unspecified.
+                grant_id = response["snapshot_grant"]["id"]
+                return {ids.get(grant_id, grant_id)}
             return response.keys() - {"epoch", "hash"} if call.path == SUBSCRIBE else set()
 
         if kind_of(recorded) & PERIODIC:
