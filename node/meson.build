@@ -18,7 +18,7 @@ lease_frame_sources = [files('leases/lease_frame.c'), lease_codecs]
 lease_sources = [lease_frame_sources, files(
   'leases/lease_answer.c', 'leases/lease_barrier.c', 'leases/lease_cut.c', 'leases/lease_decide.c',
   'leases/lease_index.c', 'leases/lease_leader.c', 'leases/lease_node.c',
-  'leases/lease_progress.c', 'leases/lease_report.c', 'leases/lease_table.c', 'shared/renewal_gate.c')]
+  'leases/lease_pacing.c', 'leases/lease_progress.c', 'leases/lease_report.c', 'leases/lease_table.c', 'shared/renewal_gate.c')]
 
 node_deps = [proto_dep, json_dep, authzen_dep, raft_room_dep, https_dep, notify_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]
 node_lib = static_library('lapse-node', lease_sources, audit_codecs,

@@ -96,7 +96,8 @@ enum store_event_type {
     STORE_EVENT_LEADER_PREFERRED = 69,
     STORE_EVENT_EXPOSURE_OPENED = 70,
     STORE_EVENT_EXPOSURE_RESOLVED = 71,
-    STORE_EVENT_LAST = STORE_EVENT_EXPOSURE_RESOLVED
+    STORE_EVENT_POINT_ACTIVATED = 72,
+    STORE_EVENT_LAST = STORE_EVENT_POINT_ACTIVATED
 };
 const char *store_event_name(enum store_event_type type);
 
@@ -354,6 +355,16 @@ bool store_filter_matches(const struct store_filter *filter, const struct grant 
 typedef bool (*store_visit_cb)(void *arg, const struct grant *grant);
 bool store_list(const struct store *store, const struct store_filter *filter, uint64_t *cursor, uint32_t scan_max,
                 store_visit_cb visit, void *arg);
+
+/* The position of store_list_scope. A zeroed cursor is at the start. */
+struct store_scope_cursor {
+    char resource[LIMIT_RESOURCE + 1]; /* The resource whose grants are being visited. */
+    uint64_t position;                 /* The position among those grants. */
+};
+/* Like store_list, but visits only the grants that overlap `scope`, and its cost depends only on their number. An empty
+ * scope selects all grants. */
+bool store_list_scope(const struct store *store, struct slice scope, const struct store_filter *filter,
+                      struct store_scope_cursor *cursor, uint32_t scan_max, store_visit_cb visit, void *arg);
 
 /* Checks whether any live grant allows `query` at `now_ms`. For ALLOWS, `grant` is the allowing grant with the latest
  * deadline. Otherwise the result is the verdict of the closest match, and `grant` is that match if there is one.

@@ -12,7 +12,8 @@
  * when the corresponding ping was sent. The ping itself takes no time, which is the worst case: a delay would only shorten
  * the lease. For the same reason, the old leader's evidence is as fresh as possible until the new leader wins.
  *
- * The model omits runs in which the point has received the revocation, because the point then denies the grant.
+ * The model omits runs in which the point has received the revocation, because the point then denies the grant. For a
+ * point that synchronizes first, `registered` stands for its activation.
  *
  * Each rule can be removed, and tests/house/check_model.py verifies that Spin then finds a violation. To see one:
  *   spin -DLEFT_OUT=P3 -search -bfs docs/model/leases.pml
@@ -38,6 +39,7 @@
 #define P8_TERM 18    /* A leader's decision enters the log in that leader's term, or not at all. */
 #define P8_ADMIT 19   /* After deciding LEASE_EXPIRED, the leader refuses to admit the point. */
 #define P8_LEASE 20   /* After that decision, a node at which the point is still admitted receives no lease. */
+#define P10 21        /* A point that a barrier has skipped gets no lease until it has received its activation. */
 
 #ifndef LEFT_OUT
 #define LEFT_OUT 0
@@ -55,6 +57,7 @@ byte left_out = LEFT_OUT;
 byte registered, revoked;
 bool far;   /* LN_FAR applies instead of LN_NEAR. */
 bool ended; /* The point's instance has ended. */
+bool awaited; /* The point was registered and active when the barrier was opened. */
 bool done;  /* The barrier is complete. */
 
 /* The point's remaining lease, and the renewal that is in flight to it. */
@@ -136,7 +139,7 @@ active proctype steps()
 
     /* --- The log --- */
     :: d_step { registered == 0 -> registered = 1 + won }
-    :: d_step { revoked == 0 -> revoked = 1 + won; done = (registered == 0 || ended) }
+    :: d_step { revoked == 0 -> revoked = 1 + won; awaited = (registered > 0); done = (registered == 0 || ended) }
     :: d_step { !won && !far -> far = true }
     :: d_step { proposed -> proposed = false; ended = true; done = (revoked > 0) }
     :: d_step { lost && !RULE(P8_TERM) -> lost = false; ended = true; done = (revoked > 0) }
@@ -146,8 +149,9 @@ active proctype steps()
 
     /* --- The node --- */
     :: d_step { revoked > 0 && revoked <= term && !applied -> applied = true }
-    /* After the node has applied the revocation, it renews only the leases of points that have received it. */
-    :: d_step { admitted && lease > 0 && !applied -> pong = L; made = WAIT(L) }
+    /* A point gets renewals while the barrier waits for it (lag.pml). A point that the barrier has skipped gets a lease
+     * only after it has received its activation, and thus the revocation. */
+    :: d_step { admitted && lease > 0 && (!applied || awaited || !RULE(P10)) -> pong = L; made = WAIT(L) }
     :: d_step { answer > 0 -> lease = MAX(lease, answer); answer = 0 }
     :: d_step { admission > 0 && (admission == 1 || applied || !RULE(P2)) -> admission = 0; admitted = true }
     :: d_step { !admitted && report == 0 -> report = LAST_PROMISE; repeated = (admission > 0) }
@@ -200,6 +204,6 @@ active proctype steps()
     :: d_step { registered > 0 && !OVER && (complete -> REPORTED_RAN_OUT && LEASED_RAN_OUT : EARLIER_RAN_OUT) ->
         proposed = true; decided = !won }
 
-    :: applied && promise == 0 && pong == 0 -> break /* The point can receive no further lease. */
+    :: applied && !awaited && promise == 0 && pong == 0 -> break /* The point can receive no further lease. */
     od
 }

@@ -17,6 +17,8 @@
 /* Size of the string from which a report's request key is derived: "\1", a label, and 16 bytes in hexadecimal. The "\1"
  * keeps the string distinct from every request_id that the principal can choose. */
 #define KEY_TEXT_SIZE 112
+/* Maximum age of a deferred ping that renews a lease. The point overestimates cluster time by the ping's age. */
+#define DEFERRED_PING_MS_MAX 50
 
 static struct request_key key_of(const struct point_stream *stream, const char *what, const struct random_id *id)
 {
@@ -117,6 +119,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         struct subscription *subscription = &stream->subscription;
         subscription->core_request->scan.scope = scope;
         subscription->core_request->scan.filter.states = 1u << GRANT_ACTIVE;
+        stream->sync.state = registration->synchronize_first ? POINT_SYNC_LOADING : POINT_SYNC_COMPLETE;
         subscription->epoch = registration->epoch;
         subscription->revision = registration->revision;
         (void)snprintf(stream->id, sizeof stream->id, "%s", registration->id);
@@ -182,6 +185,48 @@ static bool forward_ack(struct point_stream *stream, uint64_t received, uint64_t
         &(struct core_point_notice){.type = POINT_ACK, .received = stream->received, .enforced = stream->enforced});
 }
 
+/* Advances the first synchronization (struct point_sync) after a ping or an acknowledgement. */
+static void advance_sync(struct point_stream *stream)
+{
+    const struct subscription *subscription = &stream->subscription;
+    struct point_sync *sync = &stream->sync;
+    const uint64_t received = stream->received > sync->resumed_revision ? stream->received : sync->resumed_revision;
+    const int64_t now_ms = stream->last_message_ms;
+    if (received == 0 || received < sync->revision)
+        return;
+    if (sync->state == POINT_SYNC_LOADING && subscription->stage == SUBSCRIPTION_STREAMING) {
+        /* Events may have accumulated during the snapshot. After its activation, the point must not lag by more than
+         * rule P5 allows. */
+        const bool keeps_up =
+            subscription->writable && (received >= subscription->sent_revision ||
+                                       (sync->revision != 0 && now_ms - sync->sent_ms < stream->lease_ms / 3));
+        sync->revision = subscription->sent_revision;
+        sync->sent_ms = now_ms;
+        if (!keeps_up)
+            return;
+        const struct command command = {.type = COMMAND_ACTIVATE_POINT,
+                                        .key = key_of(stream, "activate", &stream->instance),
+                                        .principal = slice_str(subscription->core_request->principal),
+                                        .login = core_call_login(subscription->core_request),
+                                        .domains_revision = subscription->core_request->names,
+                                        .activate_point.instance = stream->instance};
+        struct point_write *write = point_write_new(stream, POINT_WRITE_ACTIVATE);
+        CHECK(lapse_is_ok(command_encode(&command, &write->command)));
+        write->is_urgent = true;
+        sync->state = POINT_SYNC_ACTIVATING;
+        point_write_begin(stream, write);
+    } else if (sync->state == POINT_SYNC_ACTIVATED) {
+        sync->state = POINT_SYNC_COMPLETE;
+        if (!forward_ack(stream, sync->revision, 0) || sync->ping_sequence == 0)
+            return;
+        if (now_ms - sync->ping_ms <= DEFERRED_PING_MS_MAX)
+            (void)point_notify_core(stream,
+                                    &(struct core_point_notice){.type = POINT_PING, .sequence = sync->ping_sequence});
+        else
+            point_answer_ping(stream, sync->ping_sequence, (struct renewal){0}); /* The point pings again soon. */
+    }
+}
+
 /* Handles a ping. If the edge can renew the lease itself (the renewal gate is open), no revocation waits for the
  * revision that the ping confirms, so the core is not notified. */
 static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
@@ -199,6 +244,16 @@ static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_Subs
     if (ping->confirmed != 0) {
         stream->marks_in_pongs = true;
         stream->subscription.progress_ms = stream->lease_ms;
+    }
+    if (stream->sync.state != POINT_SYNC_COMPLETE) {
+        struct subscription *subscription = &stream->subscription;
+        /* A snapshot may produce no message for a while, which the point must not mistake for a failed node. */
+        if (stream->sync.ping_sequence != 0 && subscription->stage == SUBSCRIPTION_SNAPSHOT && subscription->writable)
+            subscription_mark(subscription, subscription->sent_revision, proto_encode_watch_progress);
+        stream->sync.ping_sequence = ping->sequence;
+        stream->sync.ping_ms = stream->last_message_ms;
+        advance_sync(stream);
+        return result;
     }
     const struct renewal renewal = core_point_renew(stream->core);
     if (renewal.ttl_ms > 0)
@@ -218,8 +273,8 @@ static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_Subsc
                             "invalid acknowledgement: enforced revision %" PRIu64
                             " is greater than received revision %" PRIu64,
                             ack->enforced, ack->received);
-    if (lapse_is_ok(result))
-        (void)forward_ack(stream, ack->received, ack->enforced);
+    if (lapse_is_ok(result) && forward_ack(stream, ack->received, ack->enforced))
+        advance_sync(stream);
     return result;
 }
 

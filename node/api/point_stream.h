@@ -13,6 +13,7 @@
 /* The kinds of a point's reports that are written to the log. */
 enum point_write_kind {
     POINT_WRITE_REGISTER,
+    POINT_WRITE_ACTIVATE,
     POINT_WRITE_SESSION,
     POINT_WRITE_USE,
     POINT_WRITE_USE_BATCH,
@@ -23,7 +24,7 @@ struct point_write {
     struct point_stream *stream;
     enum point_write_kind kind;
     bool repeats;                          /* REGISTER: the instance is already registered. */
-    bool is_urgent;                        /* EXPOSURES: the write is submitted before the stream's queued writes. */
+    bool is_urgent;                        /* The write is submitted before the stream's queued writes. */
     struct buf command;                    /* The encoded command. */
     uint64_t held;                         /* Bytes of memory that this write counts against the principal's limit. */
     struct random_id session;              /* SESSION: the ID of the reported session. */
@@ -34,6 +35,20 @@ struct point_write {
 struct point_write_list {
     struct point_write *head, **tail;
     uint32_t n;
+};
+
+/* The first synchronization of an instance (rule P10 in docs/design/leases.md). The lease protocol enforces the rule.
+ * The stream only decides when to activate the instance, and defers the pings that the core would refuse.
+ *
+ *   LOADING --the point keeps up--> ACTIVATING --committed--> ACTIVATED --the point has that revision--> COMPLETE */
+struct point_sync {
+    enum { POINT_SYNC_COMPLETE, POINT_SYNC_LOADING, POINT_SYNC_ACTIVATING, POINT_SYNC_ACTIVATED } state;
+    uint64_t resumed_revision; /* The revision of the point's cache when the stream started, or 0. */
+    /* The revision that the point must acknowledge next. In LOADING, it had been sent by `sent_ms`. */
+    uint64_t revision;
+    int64_t sent_ms;
+    uint64_t ping_sequence; /* The newest deferred ping, or 0. */
+    int64_t ping_ms;        /* When that ping arrived. */
 };
 
 struct point_stream {
@@ -50,6 +65,7 @@ struct point_stream {
     bool admitted; /* The leader has admitted the stream, at `admitted_revision`. */
     bool served;   /* The Registered message was sent to the point. */
     uint64_t registered_revision, admitted_revision;
+    struct point_sync sync;
 
     /* The revisions that the point has received and enforced, as last forwarded to the core. */
     uint64_t received, enforced;
@@ -59,6 +75,7 @@ struct point_stream {
     /* Events that a barrier may wait for were filtered out, so the point must be sent a progress mark with their
      * revision. */
     bool owes_mark;
+    size_t skipped_bytes; /* The size of the paced events that were filtered out since the last event or mark. */
     /* `left`: the point has announced its shutdown. `left_open`: it has reported sessions that it did not terminate. */
     bool left, left_open;
     int64_t left_ms; /* When the point announced its shutdown. */

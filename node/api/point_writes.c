@@ -115,6 +115,12 @@ static void complete_write(struct point_stream *stream, struct point_write *writ
             point_registered(stream, revision);
         else
             point_not_registered(stream, outcome);
+    } else if (write->kind == POINT_WRITE_ACTIVATE && outcome->code == LAPSE_OK) {
+        stream->sync.state = POINT_SYNC_ACTIVATED;
+        stream->sync.revision = revision;
+        subscription_pump(&stream->subscription);
+    } else if (write->kind == POINT_WRITE_ACTIVATE) {
+        subscription_end(&stream->subscription, outcome->code, outcome->message);
     }
     point_write_free(write);
 }

@@ -101,9 +101,12 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
         stream->barrier = event->barrier;
     }
     stream->in_revocation = stream->in_revocation && event->state != 0 && grant_state_is_ended(event->state);
+    /* The leader paces a large batch by the acknowledgements of all points, including those outside its scope. */
+    stream->skipped_bytes = wanted ? 0 : stream->skipped_bytes + (event->is_paced ? event->payload->len : 0);
     if (wanted)
         stream->owes_mark = false;
-    else if (stream->in_revocation || event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
+    else if (stream->in_revocation || stream->skipped_bytes >= LEASE_PACING_WINDOW_BYTES / 2 ||
+             event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
         stream->owes_mark = true;
     return wanted;
 }
@@ -133,9 +136,13 @@ static void on_pumped(struct subscription *subscription)
         subscription_end(subscription, LAPSE_OK, NULL);
     send_membership(stream);
     point_send_head(stream, clock_boot_ms());
+    stream->owes_mark |= stream->sync.state == POINT_SYNC_ACTIVATED &&
+                         subscription->sent_revision < stream->sync.revision &&
+                         stream->sync.revision <= subscription->revision;
     if (!stream->owes_mark || !subscription->writable || subscription->stage != SUBSCRIPTION_STREAMING)
         return;
     stream->owes_mark = false;
+    stream->skipped_bytes = 0;
     subscription_mark(subscription, subscription->revision, proto_encode_watch_progress);
 }
 
@@ -179,6 +186,7 @@ static void start_serving(struct point_stream *stream)
     /* The point may acknowledge its current revision again, because another node may not have reported the first
      * acknowledgement to the leader. */
     subscription->sent_revision = epoch == subscription->epoch ? subscription->revision : 0;
+    stream->sync.resumed_revision = subscription->sent_revision;
     stream->served = true;
     stream->last_message_ms = clock_boot_ms();
     tls_stream_probe_after(grpc_connection_stream(grpc_call_connection(subscription->grpc)), stream->lease_ms / 2);
@@ -336,6 +344,25 @@ void point_not_registered(struct point_stream *stream, const struct lapse_error 
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
+/* Continues the synchronization of a registered instance. A new instance registers as synchronizing if the point has
+ * requested that and the cluster's feature level allows it. */
+static void begin_sync(struct point_stream *stream, struct point_write *registration)
+{
+    const struct core_call *call = stream->subscription.core_request;
+    if (!call->synchronizing) {
+        stream->sync.state = call->activation_revision != 0 ? POINT_SYNC_ACTIVATED : POINT_SYNC_COMPLETE;
+        stream->sync.revision = call->activation_revision;
+    } else if (stream->sync.state == POINT_SYNC_LOADING) {
+        struct command command;
+        struct buf parsed = registration->command;
+        CHECK(lapse_is_ok(command_decode(buf_slice(&parsed), &command)));
+        command.register_point.synchronizing = true;
+        buf_init(&registration->command, parsed.max);
+        CHECK(lapse_is_ok(command_encode(&command, &registration->command)));
+        buf_free(&parsed);
+    }
+}
+
 static void on_opened(struct subscription *subscription)
 {
     struct point_stream *stream = stream_of(subscription);
@@ -350,6 +377,7 @@ static void on_opened(struct subscription *subscription)
     struct point_write *registration = stream->registration;
     stream->registration = NULL;
     registration->repeats = subscription->core_request->registered;
+    begin_sync(stream, registration);
     point_write_begin(stream, registration);
 }
 

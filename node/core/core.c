@@ -152,6 +152,8 @@ static void on_event(void *arg, const struct store_event *event)
     told->applied_us = clock_boot_us();
     ring_append(core->ring, told);
     core_audit_event(core, event, told->payload);
+    if (told->is_paced)
+        core_lease_on_paced_event(core, told);
     count_event(core, event);
     core_barriers_event(core, event);
     core_sessions_event(core, event);

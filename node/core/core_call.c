@@ -25,6 +25,7 @@
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
 #include "proto/api/encode.h"
+#include "proto/command/levels.h"
 
 /* Maximum number of grants scanned for one page or one slice of a snapshot. This takes about a millisecond. */
 #define SCAN_MAX 4096u
@@ -215,6 +216,10 @@ static void run_guard_open(struct core_call *call)
     const struct store *store = core_call_store(call);
     struct point point;
     call->registered = store_point_get(store, call->scan.instance, &point);
+    /* An instance that resumes after its deregistration may have had a lease, so barriers must not skip it. */
+    call->synchronizing =
+        call->registered ? point.synchronizing : store_level(store) >= LEVEL_SECOND && call->scan.point.len == 0;
+    call->activation_revision = call->registered ? point.activation_revision : 0;
     /* Detect an instance that a newer one has replaced. Otherwise a machine that resumes from suspension would register
      * again and fence its working replacement. */
     call->superseded = call->scan.point.len > 0 && !call->registered && lease_has_successor(store, call->scan.point, 0);
@@ -239,8 +244,7 @@ struct snapshot_slice {
 static bool add_to_snapshot(void *arg, const struct grant *grant)
 {
     struct snapshot_slice *slice = arg;
-    struct slice scope = slice->call->scan.scope;
-    if (!core_call_may_see(slice->call, grant) || (scope.len > 0 && !scope_overlaps(scope, grant->resource)))
+    if (!core_call_may_see(slice->call, grant))
         return true;
     struct wire_writer writer = wire_writer(&slice->call->response);
     buf_clear(&slice->message);
@@ -255,8 +259,8 @@ static void run_scan(struct core_call *call)
 {
     struct snapshot_slice slice = {.call = call};
     buf_init(&slice.message, LIMIT_MESSAGE_OUT);
-    call->more =
-        store_list(core_call_store(call), &call->scan.filter, &call->scan.cursor, SCAN_MAX, add_to_snapshot, &slice);
+    call->more = store_list_scope(core_call_store(call), call->scan.scope, &call->scan.filter, call->scan.scope_cursor,
+                                  SCAN_MAX, add_to_snapshot, &slice);
     buf_free(&slice.message);
     core_call_finish(call, slice.result);
 }

@@ -80,6 +80,7 @@ struct core_scan {
     struct random_id instance;
     uint64_t cursor;
     uint64_t cursor_origin; /* LIST: identifies the in-memory store for which a nonzero `cursor` is valid. */
+    struct store_scope_cursor *scope_cursor; /* SCAN: the position, which the subscription owns. */
     uint32_t page;
     /* POINTS: resume after this id and the revision `cursor`. OBJECTS, SCAN_LOCKS: resume after this name. Empty starts
      * at the first item. */
@@ -204,10 +205,13 @@ struct core_call {
     /* Space-separated resource patterns that the caller may guard. Empty unless its enforcer role is limited to a
      * scope. */
     struct buf guards;
-    bool superseded; /* GUARD_OPEN: `instance` is no longer registered, and another process has its id. */
-    bool registered; /* GUARD_OPEN: `instance` is registered. */
-    bool more;       /* SCAN, SCAN_LOCKS: `cursor` or `after` was advanced, and more items follow. */
-    bool last;       /* FOLLOW: `response` is the last message, and `error` is the final status, which may not be OK. */
+    /* GUARD_OPEN: `instance` is synchronizing, or is not registered and may register as synchronizing. */
+    bool synchronizing;
+    uint64_t activation_revision; /* GUARD_OPEN: the revision at which `instance` was activated, or 0. */
+    bool superseded;              /* GUARD_OPEN: `instance` is no longer registered, and another process has its id. */
+    bool registered;              /* GUARD_OPEN: `instance` is registered. */
+    bool more;                    /* SCAN, SCAN_LOCKS: `cursor` or `after` was advanced, and more items follow. */
+    bool last; /* FOLLOW: `response` is the last message, and `error` is the final status, which may not be OK. */
 
     /* Private to the core. */
     struct replica_write write;

@@ -27,6 +27,7 @@ void core_lease_on_frame(void *core, uint64_t from, uint64_t life, uint64_t term
 void core_lease_on_applied(void *core, uint64_t index, const struct command *command,
                            const struct store_outcome *outcome);
 void core_lease_on_store_replaced(struct core *core);
+void core_lease_on_paced_event(struct core *core, const struct ring_event *event);
 
 /* Processes applied entries and sends new frames. Call it after replica_flush. Returns true if it gave the replica
  * input that needs another replica_flush. */

@@ -122,7 +122,8 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
         subscription->sent_revision = 0;
     subscription->epoch = epoch;
     subscription->stage = SUBSCRIPTION_SNAPSHOT;
-    subscription->core_request->scan.cursor = 0;
+    subscription->snapshot_cursor = (struct store_scope_cursor){0};
+    subscription->core_request->scan.scope_cursor = &subscription->snapshot_cursor;
     subscription->core_request->scan.page = SNAPSHOT_PAGE;
     subscription->core_request->scan.after = slice_of(NULL, 0);
     subscription->scans_locks = false;

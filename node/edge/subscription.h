@@ -74,6 +74,7 @@ struct subscription {
     uint64_t epoch, revision; /* The cursor. */
     uint64_t sent_revision;   /* The highest revision that this stream has sent, as an event or a progress mark. */
     uint64_t snapshot_revision;
+    struct store_scope_cursor snapshot_cursor;
     uint32_t progress_ms; /* Interval between progress marks. For a point, each event restarts it. */
     /* When the stage STREAMING started. Events applied before that time were delayed by the subscriber rather than by
      * this node. */

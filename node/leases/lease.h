@@ -1,5 +1,5 @@
 /* Constants and time arithmetic of the enforcement leases. docs/design/leases.md gives the correctness argument and
- * defines the rules P1 to P9.
+ * defines the rules P1 to P10.
  *
  * The leader grants each node a node lease. While a node holds one, it may renew the leases of its enforcement points.
  * The functions are pure, and times are microseconds on a node's own boot clock. */
@@ -33,6 +33,8 @@
 /* The shorter ping interval that is used while node leases arrive shortly before they expire. */
 #define LEASE_PING_FAR_US (25 * 1000ll)
 #define LEASE_POINT_US_MAX ((LIMIT_LEASE_MS_MAX + LIMIT_GRACE_MS_MAX) * 1000ll)
+/* Maximum size of the unacknowledged events of batches at which the leader starts another batch (lease_pacing.c). */
+#define LEASE_PACING_WINDOW_BYTES (256u * 1024)
 
 /* The state of a point without a receipt, in progress reports. These values complement enum receipt_level, and both
  * enums use the numbers of lapse.v1.ReceiptLevel. */

@@ -16,8 +16,8 @@ static void handle_admissions(struct lease_node *node, const struct lease_frame_
         lease_entry_set(node, entry, LEASE_ADMITTED);
         entry->revision = frame->applied;
         lease_note_admitted(node, entry->stream, entry->served);
-        entry->served = true;
         lease_cut_admitted(node, entry, now_us);
+        entry->served = true;
     }
 }
 
@@ -36,7 +36,7 @@ static void handle_answer(struct lease_node *node, const struct lease_frame_answ
      * a later ping (lease_leader.c). */
     bool is_possible = sent_us <= now_us + LEASE_NODE_FAR_US - LEASE_NODE_US;
     if (frame->lease && is_possible && sent_us + LEASE_NODE_US > node->lease_until_us)
-        node->lease_until_us = sent_us + LEASE_NODE_US;
+        node->lease_until_us = node->last_lease_until_us = sent_us + LEASE_NODE_US;
     /* If the leader is far from this node or from the others, ping more often, so that the next node lease arrives
      * before the current one expires. */
     node->ping_pause_us = node->lease_until_us < now_us + 2 * LEASE_PING_US ? LEASE_PING_FAR_US : LEASE_PING_US;

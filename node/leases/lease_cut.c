@@ -1,9 +1,9 @@
-/* Suspends the lease renewals of points. A point is "cut" (gets no renewals) while it has not received a barrier that
- * this node has applied (rule P5 in docs/design/leases.md). Instances that the store has removed or fenced get no
- * renewals either (P1).
+/* Limits the lease renewals of a point that has not received a barrier that this node has applied (rule P5 in
+ * docs/design/leases.md). Such a point is "cut". Its lag is the age of the oldest barrier that it has not received.
+ * Instances that the store has removed or fenced get no renewals (P1).
  *
- *   barrier applied --> cut --received in time (report_us)--> renewals resume, and the leader is not notified
- *                        '--otherwise--> CUT: reported with the expiry of the last renewal; needs a new admission
+ *   barrier applied --> renewals are shortened by the lag --received in time--> the leader is not notified
+ *                        '--lag too long, or the lease is expiring--> CUT: no renewals, and needs a new admission
  *
  * Reporting the point as CUT allows the leader to wait for the point's lease to expire. The node's report stays valid
  * whatever happens next, even if the point later receives this barrier. */
@@ -25,39 +25,91 @@ static void schedule_report(struct lease_node *node, int64_t due_us)
         node->cut_due_us = due_us;
 }
 
-/* Returns the time at which this node reports to the leader that it has suspended the point's renewals. */
-static int64_t report_us(const struct lease_node *node, const struct lease_entry *entry)
+/* Returns the longest lag at which the point gets a renewal. Points ping three times per lease, and the response waits
+ * behind the same events, so a renewal after a longer lag would expire before the next one arrives. */
+static int64_t lag_us_max(const struct lease_entry *entry)
 {
-    return entry->cut_us +
-           min_i64(CUT_REPORT_US + (int64_t)node->n_streams * CUT_REPORT_US_A_STREAM, entry->lease_ms * 1000ll / 4);
+    return entry->lease_ms * 1000ll / 3;
 }
 
-/* Suspends the point's renewals until it has received `barrier`, unless they are already suspended for a newer
- * barrier. */
-static void cut_entry(struct lease_node *node, struct lease_entry *entry, uint64_t barrier, uint64_t revision,
-                      int64_t now_us)
+/* Returns the time at which this node withdraws the admission of a point that is cut. */
+static int64_t report_us(const struct lease_node *node, const struct lease_entry *entry)
 {
-    if (revision < entry->cut && store_barrier_waits_for(node->store, entry->cut_barrier, entry->link.id))
-        return;
-    if (!is_cut(entry))
-        entry->cut_us = now_us;
-    lease_entry_cut(node, entry, entry->received, revision);
-    entry->cut_barrier = barrier;
-    schedule_report(node, report_us(node, entry));
+    const int64_t delay_us =
+        min_i64(CUT_REPORT_US + (int64_t)node->n_streams * CUT_REPORT_US_A_STREAM, entry->lease_ms * 1000ll / 4);
+    /* A silent point is reported before its lease expires, so that the barrier waits only for that lease. */
+    const int64_t silent_us = max_i64(entry->renewed_until_us, entry->contact_us + lag_us_max(entry)) - CUT_REPORT_US;
+    return max_i64(max_i64(entry->oldest.applied_us, entry->admitted_us) + delay_us,
+                   min_i64(entry->oldest.applied_us + lag_us_max(entry), silent_us));
+}
+
+static bool waits_for(const struct lease_node *node, const struct applied_barrier *barrier,
+                      const struct lease_entry *entry)
+{
+    return barrier->revision > entry->received && store_barrier_waits_for(node->store, barrier->id, entry->link.id);
+}
+
+/* Advances `entry->oldest` past the barriers that the point has received here or has confirmed at another node. Returns
+ * whether the point is still cut. */
+static bool update_oldest(struct lease_node *node, struct lease_entry *entry)
+{
+    if (!is_cut(entry) || waits_for(node, &entry->oldest, entry))
+        return is_cut(entry);
+    size_t low = 0;
+    for (size_t high = node->n_barriers; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        if (node->barriers[middle].revision <= entry->received)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    for (; low < node->n_barriers; low++) {
+        if (waits_for(node, &node->barriers[low], entry)) {
+            entry->oldest = node->barriers[low];
+            return true;
+        }
+    }
+    lease_entry_cut(node, entry, entry->received, 0);
+    return false;
+}
+
+uint32_t lease_cut_renewal_ms(struct lease_node *node, struct lease_entry *entry, int64_t now_us)
+{
+    const int64_t lag_us = update_oldest(node, entry) ? max_i64(now_us - entry->oldest.applied_us, 0) : 0;
+    return lag_us < lag_us_max(entry) ? entry->lease_ms - (uint32_t)((lag_us + 999) / 1000) : 0;
+}
+
+static void cut_entry(struct lease_node *node, struct lease_entry *entry, const struct applied_barrier *barrier)
+{
+    if (!is_cut(entry) || barrier->revision < entry->oldest.revision)
+        entry->oldest = *barrier;
+    if (barrier->revision > entry->cut)
+        lease_entry_cut(node, entry, entry->received, barrier->revision);
 }
 
 static void cut_waiting_points(struct lease_node *node, const struct barrier *barrier, int64_t now_us)
 {
+    /* A node without a node lease may apply the barrier arbitrarily late, which must not extend any point's lease. */
+    const struct applied_barrier applied = {barrier->id, barrier->revision, min_i64(now_us, node->last_lease_until_us)};
+    ARRAY_GROW(node->barriers, node->n_barriers, node->barriers_capacity);
+    size_t i = node->n_barriers++;
+    for (; i > 0 && node->barriers[i - 1].revision > applied.revision; i--)
+        node->barriers[i] = node->barriers[i - 1];
+    node->barriers[i] = applied;
+
     struct random_id instance;
     for (uint32_t scan_position = 0;
          node->n_streams > 0 && store_barrier_next_waiting(node->store, barrier->id, &scan_position, &instance);) {
         struct lease_entry *entry = lease_index_find(&node->entries, &instance);
-        if (entry != NULL && entry->stream != NULL && barrier->revision > entry->received)
-            cut_entry(node, entry, barrier->id, barrier->revision, now_us);
+        if (entry == NULL || entry->stream == NULL || barrier->revision <= entry->received)
+            continue;
+        cut_entry(node, entry, &applied);
+        if (entry->oldest.id == barrier->id)
+            schedule_report(node, report_us(node, entry));
     }
 }
 
-/* Suspends the renewals of the points in the scope of the bulk revocations that have completed since the last call. */
+/* Limits the renewals of the points in the scope of the bulk revocations that have completed since the last call. */
 static void cut_for_bulk_revocations(struct lease_node *node, int64_t now_us)
 {
     struct barrier barrier;
@@ -73,16 +125,18 @@ static void cut_for_bulk_revocations(struct lease_node *node, int64_t now_us)
     node->n_bulk_revocations = kept;
 }
 
-/* Closes the streams of the instances that the store has fenced or deregistered since the last call. */
-static void check_registrations(struct lease_node *node)
+/* Handles the instances that the store has activated, fenced or deregistered since the last call. */
+static void check_registrations(struct lease_node *node, int64_t now_us)
 {
     struct lease_entry *entry;
     struct random_id instance;
     uint64_t number = node->seen_changes, end = store_point_changes(node->store);
     node->seen_changes = end;
     for (; number < end && store_point_change(node->store, number, &instance); number++)
-        if ((entry = lease_index_find(&node->entries, &instance)) != NULL)
+        if ((entry = lease_index_find(&node->entries, &instance)) != NULL) {
+            entry->contact_us = now_us; /* The core receives no pings until the point's activation. */
             lease_cut_registration(node, entry);
+        }
     if (number == end)
         return;
     TAILQ_FOREACH (entry, &node->all, all)
@@ -95,7 +149,7 @@ void lease_cut_scan(struct lease_node *node, int64_t now_us)
     if (store_revision(node->store) == node->seen_revision)
         return;
     node->seen_revision = store_revision(node->store);
-    check_registrations(node);
+    check_registrations(node, now_us);
     cut_for_bulk_revocations(node, now_us);
     while (store_barrier_next_open(node->store, node->seen_barrier, &barrier)) {
         node->seen_barrier = barrier.id;
@@ -106,59 +160,39 @@ void lease_cut_scan(struct lease_node *node, int64_t now_us)
     }
 }
 
-void lease_cut_entry(struct lease_node *node, struct lease_entry *entry, int64_t now_us)
+void lease_cut_entry(struct lease_node *node, struct lease_entry *entry)
 {
-    struct barrier barrier = {.id = 0};
-    uint64_t newest = 0, id = 0;
-    while (store_barrier_next_open(node->store, barrier.id, &barrier)) {
-        if (barrier.revision > newest && barrier.revision > entry->received &&
-            store_barrier_waits_for(node->store, barrier.id, entry->link.id)) {
-            newest = barrier.revision;
-            id = barrier.id;
-        }
-    }
-    lease_entry_cut(node, entry, entry->received, 0);
-    if (newest > 0)
-        cut_entry(node, entry, id, newest, now_us);
+    for (size_t i = 0; i < node->n_barriers; i++)
+        if (waits_for(node, &node->barriers[i], entry))
+            cut_entry(node, entry, &node->barriers[i]);
 }
 
 void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int64_t now_us)
 {
-    if (!is_cut(entry))
-        return;
-    entry->cut_us = now_us;
-    schedule_report(node, report_us(node, entry));
+    entry->admitted_us = now_us;
+    if (!entry->served) /* A point sends nothing until its first admission. */
+        entry->contact_us = now_us;
+    if (is_cut(entry))
+        schedule_report(node, report_us(node, entry));
 }
 
 void lease_cut_lift(struct lease_node *node, int64_t now_us)
 {
+    struct barrier barrier;
+    size_t kept = 0;
+    for (size_t i = 0; i < node->n_barriers; i++)
+        if (store_barrier_get(node->store, node->barriers[i].id, &barrier) && !barrier.done)
+            node->barriers[kept++] = node->barriers[i];
+    node->n_barriers = kept;
+
     struct entry_list *list = &node->in_state[LEASE_CUT];
     for (int64_t left = min_i64(node->n_in[LEASE_CUT], LIFTS_AT_ONCE); left > 0; left--) {
         struct lease_entry *entry = TAILQ_FIRST(list);
         TAILQ_REMOVE(list, entry, in_state);
         TAILQ_INSERT_TAIL(list, entry, in_state);
-        if (store_barrier_waits_for(node->store, entry->cut_barrier, entry->link.id))
-            continue;
-        lease_cut_entry(node, entry, now_us);
-        if (!is_cut(entry))
+        if (!update_oldest(node, entry) || now_us < report_us(node, entry))
             lease_entry_request(node, entry);
     }
-}
-
-static void report_or_lift(struct lease_node *node, struct lease_entry *entry, int64_t now_us)
-{
-    int64_t since_us = entry->cut_us;
-    if (!store_barrier_waits_for(node->store, entry->cut_barrier, entry->link.id))
-        lease_cut_entry(node, entry, now_us);
-    if (!is_cut(entry))
-        return;
-    entry->cut_us = since_us;
-    if (now_us < report_us(node, entry)) {
-        schedule_report(node, report_us(node, entry));
-        return;
-    }
-    lease_entry_set(node, entry, LEASE_CUT);
-    lease_entry_news(node, entry, true);
 }
 
 void lease_cut_report(struct lease_node *node, int64_t now_us)
@@ -170,8 +204,15 @@ void lease_cut_report(struct lease_node *node, int64_t now_us)
     if (node->n_cut == 0)
         return;
     TAILQ_FOREACH (entry, &node->all, all) {
-        if (entry->state == LEASE_ADMITTED && is_cut(entry))
-            report_or_lift(node, entry, now_us);
+        if (entry->state != LEASE_ADMITTED || !update_oldest(node, entry))
+            continue;
+        if (now_us < report_us(node, entry)) {
+            /* Limit the frequency of this loop, because each point may have its own deadline. */
+            schedule_report(node, max_i64(report_us(node, entry), now_us + CUT_REPORT_US));
+            continue;
+        }
+        lease_entry_set(node, entry, LEASE_CUT);
+        lease_entry_news(node, entry, true);
     }
 }
 

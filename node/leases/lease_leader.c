@@ -155,6 +155,7 @@ static void handle_acks(struct lease_leader *leader, struct lease_point *point, 
 {
     if (item->received <= point->received && item->enforced <= point->enforced)
         return;
+    point->stalled_us = NEVER;
     point->received = item->received > point->received ? item->received : point->received;
     point->enforced = item->enforced > point->enforced ? item->enforced : point->enforced;
     (void)lease_settle_confirmed(leader, point, now_us); /* On failure, the point's next check retries. */
@@ -448,6 +449,7 @@ int64_t lease_leader_next_due_us(const struct lease_leader *leader)
     if (leader->has_answers_left || leader->synced_revision != store_revision(leader->store))
         return 0;
     int64_t due = min_i64(lease_decide_due_us(leader), lease_barriers_due_us(leader));
+    due = min_i64(due, lease_pacing_due_us(&leader->pacing));
     return TAILQ_EMPTY(&leader->followers) ? due : min_i64(due, leader->progress_due_us);
 }
 

@@ -58,7 +58,7 @@ struct lease_point {
     int64_t lease_us;
     /* The point's lease plus its grace period (lease_hold_us). Every bound on the lease's expiry includes this time. */
     int64_t hold_us;
-    bool fenced;
+    bool fenced, synchronizing;
     /* This entry stands for the points from before a restore, whose leases only nodes of the previous cluster can have
      * renewed. */
     bool of_earlier_epochs;
@@ -79,7 +79,8 @@ struct lease_point {
     int64_t absent_us; /* Since when the point has had no stream at any node. */
 
     uint64_t received, enforced;
-    uint64_t settled; /* Receipts were created for all barriers up to this revision. */
+    int64_t stalled_us; /* Since when a batch has waited for `received` to advance, or NEVER. */
+    uint64_t settled;   /* Receipts were created for all barriers up to this revision. */
     /* A revision that the point has received but has not enforced since `behind_us`. If the point has not enforced it
      * one lease duration later, its receipt is FAILED. */
     uint64_t behind;
@@ -154,6 +155,20 @@ struct lease_follower {
     uint64_t sent_digest; /* Digest of the last progress sent. */
 };
 
+#define PACING_SEGMENT_BYTES (16u * 1024)
+#define PACING_SEGMENTS_MAX 2048u /* Enough for one batch of the largest grants. */
+
+/* The segments [first, end) of paced events may still be in flight to a point (lease_pacing.c). */
+struct lease_pacing {
+    uint64_t revisions[PACING_SEGMENTS_MAX]; /* A ring with the last revision of each segment. */
+    uint64_t first, end;
+    size_t bytes;         /* The size of the events after the last segment. */
+    int64_t delivered_us; /* When the first segment counts as delivered without an acknowledgement. */
+    int64_t scan_due_us;
+    uint32_t event_bytes; /* The size and the time of the last event. */
+    int64_t event_us;
+};
+
 struct lease_leader {
     const struct store *store;
     struct lease_leader_io io;
@@ -216,6 +231,8 @@ struct lease_leader {
     uint32_t n_followers;
     int64_t progress_due_us;
 
+    struct lease_pacing pacing;
+
     uint64_t decided_levels[RECEIPT_LEFT + 1]; /* Number of proposed receipts, by level. */
 };
 
@@ -273,6 +290,9 @@ void lease_watch(struct lease_leader *leader, struct lease_point *point, int64_t
 void lease_unwatch(struct lease_leader *leader, struct lease_point *point);
 void lease_decide_tick(struct lease_leader *leader, int64_t now_us);
 int64_t lease_decide_due_us(const struct lease_leader *leader);
+
+/* --- lease_pacing.c --- */
+int64_t lease_pacing_due_us(const struct lease_pacing *pacing);
 
 /* --- lease_progress.c --- */
 void lease_progress_clear(struct lease_leader *leader);

@@ -7,8 +7,8 @@
  *   new session or term: all entries except GONE ones become REQUESTED again
  *
  * In every state except ADMITTED, this node guarantees to its leader that it issues no renewal until the leader admits
- * a later request. A renewal requires ADMITTED, this term's node lease, and that the point has received all applied
- * barriers that concern it (lease_cut.c).
+ * a later request. A renewal requires ADMITTED, this term's node lease, and that the point has received its activation.
+ * It is shortened if the point has not received an applied barrier that concerns it (lease_cut.c).
  *
  * A stream's gate (renewal_gate.h) lets an edge thread renew the lease. The gate is opened where these conditions have
  * just been checked, and closed wherever one of them may cease to hold. An entry that is not ADMITTED has a closed
@@ -33,6 +33,7 @@ struct lease_node *lease_node_new(uint64_t node_id, uint64_t life, const struct 
                                 .born_us = now_us,
                                 .answered_us = now_us,
                                 .lease_until_us = INT64_MIN,
+                                .last_lease_until_us = now_us - LEASE_POINT_US_MAX,
                                 .cut_due_us = INT64_MAX,
                                 .ping_pause_us = LEASE_PING_US};
     TAILQ_INIT(&node->all);
@@ -76,6 +77,7 @@ void lease_node_free(struct lease_node *node)
     }
     lease_report_free(node);
     lease_index_free(&node->entries);
+    free(node->barriers);
     free(node);
 }
 
@@ -212,7 +214,7 @@ struct lease_stream *lease_node_open(struct lease_node *node, struct random_id i
     entry->served = false;
     read_registration(node, entry);
     node->n_streams++;
-    lease_cut_entry(node, entry, now_us);
+    lease_cut_entry(node, entry);
     lease_entry_request(node, entry);
     lease_cut_registration(node, entry);
     return stream;
@@ -246,16 +248,16 @@ void lease_node_delegate(struct lease_stream *stream, struct renewal_gate *gate)
     stream->gate = gate;
 }
 
-/* Returns whether the point may get lease renewals while this node holds a node lease. If so, opens the stream's gate,
- * so that edge threads may renew too. */
+/* Returns whether the point may get lease renewals while this node holds a node lease. If those renewals are not
+ * shortened, opens the stream's gate, so that edge threads may renew too. */
 static bool allow_renewals(struct lease_node *node, struct lease_entry *entry)
 {
     struct point point;
-    if (entry->state != LEASE_ADMITTED || entry->goodbye || entry->received < entry->cut ||
-        store_revision(node->store) < entry->revision || !store_point_get(node->store, entry->link.id, &point) ||
-        point.fenced)
+    if (entry->state != LEASE_ADMITTED || entry->goodbye || store_revision(node->store) < entry->revision ||
+        !store_point_get(node->store, entry->link.id, &point) || point.fenced || point.synchronizing ||
+        entry->received < point.activation_revision)
         return false;
-    if (entry->stream->gate != NULL && !entry->stream->is_open) {
+    if (entry->stream->gate != NULL && !entry->stream->is_open && entry->received >= entry->cut) {
         entry->stream->is_open = true;
         renewal_gate_open(entry->stream->gate, entry->lease_ms, drift_most_us(entry->hold_us));
     }
@@ -266,17 +268,20 @@ uint32_t lease_node_renew(struct lease_node *node, struct lease_stream *stream, 
 {
     lease_cut_scan(node, now_us);
     struct lease_entry *entry = stream->entry;
-    if (entry == NULL || !allow_renewals(node, entry) || now_us >= node->lease_until_us) {
+    const uint32_t ttl_ms = entry != NULL ? lease_cut_renewal_ms(node, entry, now_us) : 0;
+    if (entry != NULL)
+        entry->contact_us = now_us;
+    if (ttl_ms == 0 || !allow_renewals(node, entry) || now_us >= node->lease_until_us) {
         node->refused_renewals++;
         return 0;
     }
     /* This node reports the lease's duration on its own clock, but the lease elapses on the point's clock, so allow for
      * the drift between them. */
-    int64_t until_us = now_us + drift_most_us(entry->hold_us);
+    int64_t until_us = now_us + drift_most_us(entry->hold_us - (entry->lease_ms - ttl_ms) * 1000ll);
     if (until_us > entry->renewed_until_us)
         entry->renewed_until_us = until_us;
     node->renewals++;
-    return entry->lease_ms;
+    return ttl_ms;
 }
 
 /* --- Messages from points ----------------------------------------------------------------------------------------- */
@@ -289,6 +294,7 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
     entry->enforced = enforced > entry->enforced ? enforced : entry->enforced;
     /* An enforced revision has also been received. */
     received = received > entry->enforced ? received : entry->enforced;
+    node->collects |= received >= entry->received + BATCH_REVISIONS;
     lease_entry_cut(node, entry, received > entry->received ? received : entry->received, entry->cut);
     bool is_awaited = store_barriers_open(node->store) > 0;
     node->collects |= is_awaited;
@@ -367,6 +373,7 @@ void lease_node_set_store(struct lease_node *node, const struct store *store, in
     node->seen_revision = node->seen_barrier = 0;
     node->seen_changes = UINT64_MAX;
     node->n_bulk_revocations = 0;
+    node->n_barriers = 0;
     lease_cut_scan(node, now_us);
 }
 

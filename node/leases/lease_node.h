@@ -13,7 +13,8 @@
  * A renewal requires all of the following:
  * - The node holds a node lease of the current term (P4).
  * - The leader has admitted the stream in that term (P2).
- * - The point has received every barrier in its scope that this node has applied (P5).
+ * - The point has received the barriers in its scope that this node applied a third of a lease ago or earlier (P5).
+ * - The point is not synchronizing, and has received its activation (P10).
  *
  * The module runs on one thread and does no I/O except through lease_node_io. Callbacks run from lease_node_receive,
  * _applied, _tick and _flush, and never from the functions that operate on a stream. */

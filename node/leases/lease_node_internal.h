@@ -9,15 +9,17 @@
 #include "node/leases/lease_index.h"
 #include "node/leases/lease_node.h"
 
-/* Delay between suspending a point's renewals for a barrier and reporting that to the leader. A point that confirms the
- * barrier at normal speed is thus never reported. The delay grows with the number of streams to notify. It is capped at
- * a quarter of the point's lease, so it delays no revocation. */
+/* Minimum time that a point has to receive a barrier before this node withdraws its admission. The time grows with the
+ * number of streams to notify. It is capped at a quarter of the point's lease, so it delays no revocation. */
 #define CUT_REPORT_US (20 * 1000ll)
 #define CUT_REPORT_US_A_STREAM 200
 /* While at least COLLECT_FROM points have yet to confirm a barrier, their acknowledgements are batched for COLLECT_US.
  * This delays no barrier, because only the last acknowledgement completes it. */
 #define COLLECT_FROM 32u
 #define COLLECT_US (5 * 1000ll)
+/* An acknowledgement of this many revisions is also reported within COLLECT_US, because the next batch of a mass expiry
+ * may be waiting for it (lease_pacing.c). */
+#define BATCH_REVISIONS 32u
 /* An unanswered admission request is retried after this time. Either the request was lost, or the leader could not
  * admit the point yet. */
 #define REQUEST_AGAIN_US (1000 * 1000ll)
@@ -40,6 +42,11 @@ struct lease_stream {
     TAILQ_ENTRY(lease_stream) noted;
 };
 
+struct applied_barrier {
+    uint64_t id, revision;
+    int64_t applied_us; /* When this node applied `revision`, but no later than the expiry of its last node lease. */
+};
+
 /* This node's state for one instance of a point. The entry outlives the instance's stream until the last lease renewal
  * has expired. */
 struct lease_entry {
@@ -53,10 +60,12 @@ struct lease_entry {
      * issued. */
     int64_t renewed_until_us;
     uint64_t received, enforced;
-    uint64_t cut; /* The revision of `cut_barrier`. The point gets no renewal until it has received this revision. */
-    uint64_t cut_barrier; /* The newest applied barrier that waits for the point. */
-    int64_t cut_us;       /* When the point's renewals were suspended for a barrier. */
-    bool served;          /* on_admitted was called. */
+    uint64_t cut; /* The revision of the newest applied barrier that waits for the point. */
+    /* While `received` is below `cut`: the oldest barrier that the point has not received. It is advanced lazily. */
+    struct applied_barrier oldest;
+    int64_t admitted_us; /* The time of the last admission. */
+    int64_t contact_us;  /* The last ping that the core handled, the activation, or the first admission. */
+    bool served;         /* on_admitted was called. */
     bool goodbye, not_ended;
     bool dirty; /* The entry has changes to report to the leader. */
     /* The point's ID, the revision of its registration, and its lease duration, as stored in the registration. */
@@ -90,9 +99,10 @@ struct lease_node {
     struct renewal_source *source; /* NULL without lease_node_share. */
 
     uint64_t term, leader;
-    int64_t lease_until_us; /* Expiry of this term's node lease, or INT64_MIN. */
-    int64_t answered_us;    /* When the leader's last answer arrived. */
-    enum lease_loss lack;   /* The reason why the leader's last answer gave this node no usable node lease. */
+    int64_t lease_until_us;      /* Expiry of this term's node lease, or INT64_MIN. */
+    int64_t last_lease_until_us; /* Expiry of the last node lease of any term, or a time in the distant past. */
+    int64_t answered_us;         /* When the leader's last answer arrived. */
+    enum lease_loss lack;        /* The reason why the leader's last answer gave this node no usable node lease. */
     /* Number of this node's report session (lease_report.c), or 0 until the leader has assigned one. */
     uint64_t session;
     uint64_t sequence; /* Sequence number of the last frame that this node sent to the leader in the report session. */
@@ -102,8 +112,10 @@ struct lease_node {
     int64_t sent_us, ping_due_us, ping_pause_us;
     uint64_t last_request;
 
-    uint64_t seen_revision; /* The store's revision at the last scan for barriers. */
-    uint64_t seen_barrier;  /* Id of the newest barrier seen. */
+    uint64_t seen_revision;           /* The store's revision at the last scan for barriers. */
+    uint64_t seen_barrier;            /* Id of the newest barrier seen. */
+    struct applied_barrier *barriers; /* The open barriers, by revision. Completed ones are removed periodically. */
+    size_t n_barriers, barriers_capacity;
     /* Open barriers of running bulk revocations, for which the revision to confirm is not known yet. */
     uint64_t bulk_revocations[LIMIT_BULK_REVOCATIONS];
     uint32_t n_bulk_revocations;
@@ -115,7 +127,7 @@ struct lease_node {
     TAILQ_HEAD(entry_list, lease_entry) all;
     struct entry_list news;
     struct entry_list in_state[LEASE_GONE + 1];
-    /* Number of connected points whose renewals are suspended because they have not received their `cut` revision. */
+    /* Number of connected points that have not received their `cut` revision. */
     uint32_t n_cut;
     TAILQ_HEAD(, lease_stream) noted;
     TAILQ_HEAD(, follow) follows;
@@ -138,20 +150,19 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry);
 void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, bool again);
 
 /* --- lease_cut.c --- */
-/* Suspends the renewals of the points in the scope of new barriers, and closes the streams of points that the store has
+/* Limits the renewals of the points in the scope of new barriers, and closes the streams of points that the store has
  * fenced or deregistered. */
 void lease_cut_scan(struct lease_node *node, int64_t now_us);
-/* Recomputes from all open barriers whether the point's renewals must be suspended. This is needed, for example, if the
- * point connected after the barriers were applied. */
-void lease_cut_entry(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
+/* Finds the barriers that wait for a point that has just connected. */
+void lease_cut_entry(struct lease_node *node, struct lease_entry *entry);
+/* Returns the longest renewal that rule P5 allows: the point's lease minus its lag, or 0 if the lag is too long. */
+uint32_t lease_cut_renewal_ms(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
 /* Restarts the delay after which a suspension of the point's renewals is reported. Call it when the point has just been
  * admitted. */
 void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
-/* Resumes the renewals of the points that no barrier waits for any longer, for example because the point confirmed at
- * another node. */
+/* Removes completed barriers, and requests a new admission for the points that have caught up. */
 void lease_cut_lift(struct lease_node *node, int64_t now_us);
-/* Withdraws the admission of the points whose renewals have been suspended for longer than the delay CUT_REPORT_US
- * describes, so that the leader is notified. */
+/* Withdraws the admission of the points that lag for too long, or that are silent and about to lose their lease. */
 void lease_cut_report(struct lease_node *node, int64_t now_us);
 /* Closes the entry's stream if its instance is fenced or no longer registered. */
 void lease_cut_registration(struct lease_node *node, struct lease_entry *entry);

@@ -163,7 +163,7 @@ static struct lease_point *point_new(struct lease_leader *leader, const struct p
     point->lease_us = from->lease_ms * 1000ll;
     point->hold_us = lease_hold_us(from);
     point->of_earlier_epochs = slice_equal(from->principal, slice_str(RESTORE_PRINCIPAL));
-    point->floor_us = point->proposed_us = NEVER;
+    point->floor_us = point->stalled_us = point->proposed_us = NEVER;
     point->absent_us = now_us;
     for (uint32_t i = 0; i < LIMIT_PEERS; i++)
         point->bound_us[i] = NEVER;
@@ -181,6 +181,7 @@ static struct lease_point *copy_from_store(struct lease_leader *leader, const st
     struct lease_point *point = lease_index_find(&leader->points, &from->instance);
     if (point == NULL)
         point = point_new(leader, from, now_us);
+    point->synchronizing = from->synchronizing;
     if (from->fenced && !point->fenced) {
         point->fenced = true;
         lease_watch(leader, point, now_us);

@@ -61,6 +61,10 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
                       : event->session != NULL ? event->session->instance
                                                : (struct random_id){{0}};
     entry->counts_uses = grant->max_uses > 0;
+    /* The events of a bulk revocation precede the count of its barrier's points. */
+    entry->is_paced = event->grant != NULL && event->type != STORE_EVENT_BARRIER_COMPLETED &&
+                      (event->actor.len == 0 ||
+                       (grant_state_is_ended(grant->state) && event->barrier_id != 0 && !event->has_barrier_points));
     entry->gives_role = admin_role_of_resource(grant->resource) != 0;
     entry->locks = is_lock && lock.kind != LOCK_POINT;
     struct exposure exposure = {0};
@@ -167,10 +171,10 @@ void ring_append(struct ring *ring, struct ring_event *event)
     if (ring->newest - ring->base == ring->capacity)
         drop_oldest(ring);
     ring->newest = event->revision;
-    if (event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_RECEIPTS &&
-        event->type != STORE_EVENT_BARRIER_COMPLETED && event->type != STORE_EVENT_SESSION_STARTED &&
-        event->type != STORE_EVENT_SESSION_ENDED && event->type != STORE_EVENT_USE_RECORDED &&
-        event->type != STORE_EVENT_EXPOSURE_RESOLVED &&
+    if (event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_POINT_ACTIVATED &&
+        event->type != STORE_EVENT_RECEIPTS && event->type != STORE_EVENT_BARRIER_COMPLETED &&
+        event->type != STORE_EVENT_SESSION_STARTED && event->type != STORE_EVENT_SESSION_ENDED &&
+        event->type != STORE_EVENT_USE_RECORDED && event->type != STORE_EVENT_EXPOSURE_RESOLVED &&
         (event->type != STORE_EVENT_EXPOSURE_OPENED || !random_id_is_zero(&event->instance))) {
         ring->news_for_points++;
         ring->news_revision = event->revision;

@@ -15,6 +15,8 @@
  * protocols are checked before any level is read, so a level of the old numbering is never compared with one of the new
  * numbering. */
 #define LEVEL_FIRST 1u
+/* The level of release 0.6.0. */
+#define LEVEL_SECOND 2u
 
 /* The error message of a node that is too old. The arguments are the cluster's level and the node's highest level. */
 #define LEVEL_TOO_OLD                                                                                                  \

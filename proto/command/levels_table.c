@@ -7,7 +7,7 @@
 #include "proto/command/command.h"
 #include "proto/command/levels.h"
 
-#define LEVEL_NEWEST 1u
+#define LEVEL_NEWEST LEVEL_SECOND
 
 /* The number of fields, in all messages that a command can contain, that belong to the first level. It excludes
  * the attributes of a grant, which declare their levels in the schema (docs/internals/add-a-field.md). */
@@ -19,6 +19,9 @@
  * 38 of PolicyRule at level 2. */
 const struct level_field level_fields[] = {
     GRANT_ATTRIBUTE_LEVELS(ATTRIBUTE) /* Add fields here. */
+    {&layout_disk_command, COMMAND_ACTIVATE_POINT, LEVEL_SECOND},
+    {&layout_disk_activate_point_command, 1, LEVEL_SECOND},
+    {&layout_disk_register_point_command, 14, LEVEL_SECOND},
     {NULL, 0, 0},
 };
 

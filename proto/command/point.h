@@ -15,7 +15,9 @@ struct point {
     struct slice address; /* The address at which clients reach the guarded resources, or empty. */
     uint32_t level;       /* The highest feature level that the point supports; 0 if it reported none. */
     bool fenced;
-    uint64_t revision; /* The revision at which this instance registered. */
+    bool synchronizing;           /* Barriers skip the instance, and it gets no lease. */
+    uint64_t activation_revision; /* The revision at which `synchronizing` was cleared, or 0. */
+    uint64_t revision;            /* The revision at which this instance registered. */
     int64_t registered_ms;
     uint32_t sessions; /* Number of open sessions. */
     /* Since when an unregistered point has had an exposure (lapse.v1.Point). The store never sets this member. */

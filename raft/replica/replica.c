@@ -550,6 +550,11 @@ void replica_set_pressure(struct replica *replica, uint32_t percent)
     throttle_set_pressure(&replica->throttle, percent);
 }
 
+void replica_limit_timers(struct replica *replica, uint32_t max)
+{
+    replica->throttle.slice_max = max;
+}
+
 void replica_get_status(const struct replica *replica, struct replica_status *status)
 {
     struct replica_time now;

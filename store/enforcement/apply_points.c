@@ -1,6 +1,7 @@
 /* The commands that register and remove enforcement points, and that record their reports.
  *
  *   REGISTER_POINT   --> other instances with its ID are fenced --> POINT_REGISTERED; rejected for a locked ID
+ *   ACTIVATE_POINT   --> POINT_ACTIVATED; later barriers wait for an instance that registered as synchronizing
  *   RECORD_RECEIPTS  --> barrier by barrier, in the given order
  *   DEREGISTER_POINT --> POINT_ENDED; an exposure if its work may continue; a receipt for each waiting barrier
  *
@@ -169,6 +170,7 @@ static void insert_point(struct apply *apply, const struct command *command)
     const struct command_register_point *registration = &command->register_point;
     struct point_item point = {
         .state = POINT_LIVE,
+        .synchronizing = registration->synchronizing,
         .instance = registration->instance,
         .revision = u48_of(store->revision + 1),
         .registered_ms = u48_of((uint64_t)apply->now_ms),
@@ -231,6 +233,30 @@ lapse_result apply_register(struct apply *apply)
     insert_point(apply, command);
     point_owner_reserve(apply, command->register_point.point, command->principal);
     return lapse_ok();
+}
+
+lapse_result apply_activate(struct apply *apply)
+{
+    struct store *store = apply->store;
+    uint32_t item;
+    lapse_result result = points_find_reporter(apply, &item);
+    if (!lapse_is_ok(result))
+        return result;
+    const struct point_item *before = points_at(&store->points, item);
+    if (!before->synchronizing)
+        return report_unchanged(apply, store->revision);
+    if (before->state == POINT_FENCED)
+        return lapse_fail(apply_error(apply), LAPSE_ABORTED,
+                          "cannot activate this enforcement point instance, because it was replaced or locked");
+    if (!apply_acts(apply, result))
+        return result;
+    digest_sub(&store->sum, point_digest(before, store->strings.chunks));
+    struct point_item *point = slabs_edit(&store->points.items, item);
+    point->synchronizing = false;
+    point->activation_revision = u48_of(store->revision + 1);
+    digest_add(&store->sum, point_digest(point, store->strings.chunks));
+    emit_point_event(apply, STORE_EVENT_POINT_ACTIVATED, item, 0);
+    return result;
 }
 
 void points_register_unknown(struct apply *apply, struct slice principal)

@@ -9,6 +9,8 @@
 void points_fence(struct apply *apply, struct slice id);
 /* Registers an instance of an enforcement point, and fences earlier instances with the same ID. */
 lapse_result apply_register(struct apply *apply) LAPSE_MUST_USE;
+/* Activates a synchronizing instance. The outcome's revision is that of the activation, or a later one. */
+lapse_result apply_activate(struct apply *apply) LAPSE_MUST_USE;
 /* After a restore: registers one instance of `principal` that represents all points that registered after the backup,
  * and opens an exposure for the sessions that those points may still have. */
 void points_register_unknown(struct apply *apply, struct slice principal);

@@ -125,6 +125,8 @@ static bool collect_point(void *arg, uint32_t item)
 {
     struct matching *matching = arg;
     struct barriers *barriers = &matching->store->barriers;
+    if (points_at(&matching->store->points, item)->synchronizing) /* P10 in docs/design/leases.md. */
+        return true;
     ARRAY_GROW(barriers->matched, matching->n, barriers->matched_capacity);
     barriers->matched[matching->n++] = item;
     return true;

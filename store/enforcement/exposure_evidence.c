@@ -296,6 +296,10 @@ lapse_result exposures_apply_report(struct apply *apply)
                                                               !report.truncated && range.first == range.end);
     if (apply->outcome->repeated)
         apply->outcome->revision = store->revision;
+    /* Barriers have skipped the instance, so it must first account for the sessions that they affect (P10). */
+    else if (reporter.point.synchronizing || report.revision < reporter.point.activation_revision)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "the report predates the activation of this enforcement point instance; send a new report");
     if (apply->outcome->repeated || !apply_acts(apply, result))
         return result;
     digest_sub(&store->sum, point_digest(point, store->strings.chunks));
@@ -427,6 +431,11 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
     struct store *store = apply->store;
     const struct reporter reporter = read_reporter(store, point);
     const uint64_t revision = store->revision;
+    /* A synchronizing instance has never had a lease, unless it was activated after a backup that was restored. */
+    struct epoch_start start;
+    if (reporter.point.synchronizing &&
+        !(store_epoch_start(store, &start) && reporter.point.revision <= start.revision))
+        return;
     /* A departing point's claim that it has no open sessions is not trusted if the point or its principal is locked, or
      * has lost its role. */
     if (end == POINT_END_LEFT && (locks_of_point(store, reporter.point.id, apply->now_ms) != NULL ||

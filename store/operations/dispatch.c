@@ -5,6 +5,7 @@
 #include "store/cluster/epochs.h"
 #include "store/cluster/feature_level.h"
 #include "store/cluster/webhook_cursors.h"
+#include "store/enforcement/apply_points.h"
 #include "store/enforcement/catalogs.h"
 #include "store/enforcement/exposure_evidence.h"
 #include "store/enforcement/exposure_operations.h"
@@ -78,6 +79,7 @@ static const struct {
     [COMMAND_DISMISS_HOLD] = {holds_validate, holds_apply},
     [COMMAND_REPORT_STANDING_ACCESS] = {standing_validate, standing_apply},
     [COMMAND_PREFER_LEADER] = {preference_validate, preference_apply},
+    [COMMAND_ACTIVATE_POINT] = {NULL, apply_activate, true},
     [COMMAND_REPORT_EXPOSURES] = {exposures_validate_report, exposures_apply_report, true},
     [COMMAND_RESOLVE_EXPOSURE] = {exposures_validate_attestation, exposures_apply_attestation},
 };

@@ -40,6 +40,7 @@ _Static_assert(SCAN_INDEX + INDEX_KINDS <= 8, "the scan method must fit in three
 struct walk {
     const struct store *store;
     const struct store_filter *filter;
+    struct slice scope; /* If not empty, only the grants that overlap it match. */
     uint32_t scan_method;
     const struct index_list *list;
     uint32_t parent; /* The parent's slot. */
@@ -157,7 +158,8 @@ static bool visit_if_matches(const struct walk *walk, uint32_t slot, store_visit
     if (walk->filter->states != 0 && (walk->filter->states & 1u << record->state) == 0)
         return true;
     slot_read(walk->store, slot, &grant);
-    return !store_filter_matches(walk->filter, &grant) || visit(arg, &grant);
+    return !store_filter_matches(walk->filter, &grant) ||
+           (walk->scope.len > 0 && !scope_overlaps(walk->scope, grant.resource)) || visit(arg, &grant);
 }
 
 static bool list_slots(const struct walk *walk, uint64_t *cursor, uint32_t scan_max, store_visit_cb visit, void *arg)
@@ -172,29 +174,49 @@ static bool list_slots(const struct walk *walk, uint64_t *cursor, uint32_t scan_
     return slot < n_slots;
 }
 
-static bool list_along(const struct walk *walk, uint64_t *cursor, uint32_t scan_max, store_visit_cb visit, void *arg)
+/* Subtracts the examined grants from `*budget`, and sets it to 0 if the visitor stops. */
+static bool list_along(const struct walk *walk, uint64_t *cursor, uint32_t *budget, store_visit_cb visit, void *arg)
 {
     uint32_t slot = (*cursor & ORDER_MASK) == 0 ? next_along(walk, 0) : resume_scan(walk, *cursor);
-    bool should_continue = true;
-    for (; should_continue && scan_max > 0 && slot != 0; scan_max--) {
+    for (; *budget > 0 && slot != 0; slot = next_along(walk, slot)) {
         *cursor = encode_cursor(walk->scan_method, slot > SLOT_MASK ? 0 : slot, order_of(walk, slot));
-        should_continue = visit_if_matches(walk, slot, visit, arg);
-        slot = next_along(walk, slot);
+        *budget = visit_if_matches(walk, slot, visit, arg) ? *budget - 1 : 0;
     }
     return slot != 0;
+}
+
+static bool list_by_filter(struct walk *walk, uint64_t *cursor, uint32_t scan_max, store_visit_cb visit, void *arg)
+{
+    walk->scan_method = (uint32_t)(*cursor >> (ORDER_BITS + SLOT_BITS));
+    if ((walk->scan_method == SCAN_NONE && !choose_scan_method(walk)) || !begin_scan(walk))
+        return false;
+    return walk->scan_method == SCAN_SLOTS ? list_slots(walk, cursor, scan_max, visit, arg)
+                                           : list_along(walk, cursor, &scan_max, visit, arg);
 }
 
 bool store_list(const struct store *store, const struct store_filter *filter, uint64_t *cursor, uint32_t scan_max,
                 store_visit_cb visit, void *arg)
 {
-    struct walk walk = {
-        .store = store, .filter = filter, .scan_method = (uint32_t)(*cursor >> (ORDER_BITS + SLOT_BITS))};
-    if (walk.scan_method == SCAN_NONE && !choose_scan_method(&walk))
-        return false;
-    if (!begin_scan(&walk))
-        return false;
-    return walk.scan_method == SCAN_SLOTS ? list_slots(&walk, cursor, scan_max, visit, arg)
-                                          : list_along(&walk, cursor, scan_max, visit, arg);
+    return list_by_filter(&(struct walk){.store = store, .filter = filter}, cursor, scan_max, visit, arg);
+}
+
+bool store_list_scope(const struct store *store, struct slice scope, const struct store_filter *filter,
+                      struct store_scope_cursor *cursor, uint32_t scan_max, store_visit_cb visit, void *arg)
+{
+    struct walk walk = {.store = store, .filter = filter, .scope = scope, .scan_method = SCAN_INDEX + INDEX_RESOURCE};
+    /* All grants are read fastest in the order of their slots, and a subject usually has fewer grants than a scope. */
+    if (scope.len == 0 || slice_equal(scope, slice_str("*")) || filter->subject.len > 0)
+        return list_by_filter(&walk, &cursor->position, scan_max, visit, arg);
+    uint32_t position = index_resource_position(store, slice_str(cursor->resource));
+    while (scan_max > 0 && (walk.list = index_next_in_scope(store, scope, &position)) != NULL) {
+        const struct slice resource = store_string(store, walk.list->string);
+        if (!slice_equal(resource, slice_str(cursor->resource))) {
+            CHECK(slice_to_cstr(resource, cursor->resource, sizeof cursor->resource));
+            cursor->position = 0;
+        }
+        (void)list_along(&walk, &cursor->position, &scan_max, visit, arg);
+    }
+    return scan_max == 0;
 }
 
 /* Checking

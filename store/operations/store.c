@@ -94,7 +94,8 @@ const char *store_event_name(enum store_event_type type)
                                         "CHANGES_APPLIED",
                                         "LEADER_PREFERRED",
                                         "EXPOSURE_OPENED",
-                                        "EXPOSURE_RESOLVED"};
+                                        "EXPOSURE_RESOLVED",
+                                        "POINT_ACTIVATED"};
     return (unsigned)type < ARRAY_LEN(names) && names[type] != NULL ? names[type] : "UNKNOWN";
 }
 

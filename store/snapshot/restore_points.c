@@ -56,6 +56,8 @@ static void insert_point(struct store *store, const struct disk_point *point)
         .max_work_ms = point->max_work_ms,
         .max_stale_ms = point->max_stale_ms,
         .process = point->process,
+        .synchronizing = point->synchronizing,
+        .activation_revision = u48_of(point->activation_revision),
         .report_version = point->report_version,
         .locations = strings_intern(&store->strings, point->locations),
         .id = strings_intern(&store->strings, point->id),
@@ -75,6 +77,9 @@ const char *restore_point(struct store *store, struct restored_points *read, str
     if (point.revision <= read->revision || !is_valid_revision(store, point.revision) ||
         !is_past(store, point.registered_ms))
         return "points out of order";
+    if (point.activation_revision != 0 && (point.synchronizing || point.activation_revision <= point.revision ||
+                                           point.activation_revision > store->revision))
+        return "invalid activation of an enforcement point";
     if (points_find(&store->points, &point.instance) != 0)
         return "two points have the same instance ID";
     bool fits = point.state == POINT_DEREGISTERED ? store->points.n_deregistered < LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN

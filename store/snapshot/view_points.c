@@ -150,6 +150,8 @@ void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *
                        .registered_ms = u48_get(point->registered_ms),
                        .ends = point->termination,
                        .grace_ms = point->grace_ms,
+                       .synchronizing = point->synchronizing,
+                       .activation_revision = u48_get(point->activation_revision),
                        .report_version = point->report_version,
                        .locations = string_at(chunks, point->locations),
                        .process = point->process,

@@ -69,7 +69,7 @@ static bool is_before_resource(uint64_t item, const void *arg)
     return slice_compare(store_string(key->store, list_at(key->store, (uint32_t)item)->string), key->resource) < 0;
 }
 
-static uint32_t resource_position(const struct store *store, struct slice resource)
+uint32_t index_resource_position(const struct store *store, struct slice resource)
 {
     return order_lower_bound(&store->resources, is_before_resource, &(struct resource_key){store, resource});
 }
@@ -82,7 +82,7 @@ static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_i
         *list_at(store, item) = (struct index_list){.string = string, .kind = kind};
         table_insert(&store->lists, item, hash_list(store, kind, string));
         if (kind == INDEX_RESOURCE)
-            order_insert(&store->resources, resource_position(store, store_string(store, string)), item);
+            order_insert(&store->resources, index_resource_position(store, store_string(store, string)), item);
         if (kind == INDEX_POLICY) {
             ARRAY_GROW(store->policy_lists, store->n_policy_lists, store->policy_lists_capacity);
             store->policy_lists[store->n_policy_lists++] = item;
@@ -187,7 +187,7 @@ static void remove_from(struct store *store, uint32_t slot, uint32_t link_number
         if (store->policy_lists[i] == item)
             store->policy_lists[i] = store->policy_lists[--store->n_policy_lists];
     if (kind == INDEX_RESOURCE)
-        order_remove(&store->resources, resource_position(store, store_string(store, string)));
+        order_remove(&store->resources, index_resource_position(store, store_string(store, string)));
     table_remove(&store->lists, item, hash_list(store, kind, string));
     item_pool_release(&store->list_pool, item);
 }
@@ -250,7 +250,8 @@ bool index_visit_scope(const struct store *store, struct slice scope, uint32_t m
                 !visit_list(store, index_find(store, INDEX_RESOURCE, covering), &max, visit, arg))
                 return false;
         const struct slice prefix = slice_of(pattern.data, pattern.len - 1);
-        for (uint32_t i = is_subtree ? resource_position(store, prefix) : UINT32_MAX; i < store->resources.n; i++) {
+        for (uint32_t i = is_subtree ? index_resource_position(store, prefix) : UINT32_MAX; i < store->resources.n;
+             i++) {
             const struct index_list *list = list_at(store, (uint32_t)order_at(&store->resources, i));
             if (!slice_starts_with(store_string(store, list->string), prefix))
                 break;
@@ -259,6 +260,29 @@ bool index_visit_scope(const struct store *store, struct slice scope, uint32_t m
         }
     }
     return true;
+}
+
+const struct index_list *index_next_in_scope(const struct store *store, struct slice scope, uint32_t *position)
+{
+    while (*position < store->resources.n) {
+        const struct index_list *list = list_at(store, (uint32_t)order_at(&store->resources, (*position)++));
+        if (scope_overlaps(scope, store_string(store, list->string)))
+            return list;
+        /* Skip to the next pattern that covers a part of the scope, or to the start of the next subtree. */
+        uint32_t next = UINT32_MAX;
+        for (struct slice rest = scope, pattern; scope_next(&rest, &pattern);) {
+            struct slice start = slice_of(pattern.data, pattern.len - (pattern.data[pattern.len - 1] == '*'));
+            struct patterns patterns;
+            patterns_begin(&patterns, pattern);
+            do {
+                const uint32_t candidate = index_resource_position(store, start);
+                if (candidate >= *position && candidate < next)
+                    next = candidate;
+            } while (patterns_next(&patterns, &start));
+        }
+        *position = next;
+    }
+    return NULL;
 }
 
 bool index_holds(const struct store *store, enum index_kind kind, string_id string, uint32_t slot)

@@ -239,6 +239,11 @@ const struct index_list *index_policy_from(const struct store *store, struct sli
  * once. Returns false if the visitor has returned false, or if there are more than `max` visits to make. */
 bool index_visit_scope(const struct store *store, struct slice scope, uint32_t max,
                        bool (*visit)(void *arg, uint32_t slot), void *arg);
+/* Returns the position, in `store->resources`, of the first resource that is not before `resource`. */
+uint32_t index_resource_position(const struct store *store, struct slice resource);
+/* Returns the list of the first resource from `*position` on that overlaps `scope`, and advances the position past it.
+ * Returns NULL if there is none. */
+const struct index_list *index_next_in_scope(const struct store *store, struct slice scope, uint32_t *position);
 /* Returns true if the grant in `slot`, which must be in use, is in the list of `string`. */
 bool index_holds(const struct store *store, enum index_kind kind, string_id string, uint32_t slot);
 /* Returns the next slot in the list of `list_string`, or 0 at the end. */

@@ -300,6 +300,9 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
     digest_put_string(&message, chunks, item->address);
     digest_put(&message, &item->level, sizeof item->level);
     digest_put(&message, &item->use, sizeof item->use);
+    /* The digest of an instance without an activation is the same as at the first feature level. */
+    if (item->synchronizing || u48_get(item->activation_revision) != 0)
+        digest_put(&message, &item->activation_revision, sizeof item->activation_revision);
     return digest_of_message(DIGEST_POINT, &message);
 }
 
@@ -319,6 +322,8 @@ void point_read(const struct point_item *item, uint8_t *const *chunks, struct po
         .max_work_ms = item->max_work_ms,
         .max_stale_ms = item->max_stale_ms,
         .fenced = item->state == POINT_FENCED,
+        .synchronizing = item->synchronizing,
+        .activation_revision = u48_get(item->activation_revision),
         .revision = u48_get(item->revision),
         .registered_ms = (int64_t)u48_get(item->registered_ms),
         .sessions = item->sessions,

@@ -40,6 +40,8 @@ struct point_item {
     struct store_digest sessions_sum; /* Sum of the sessions' digests, so that they are removed in one step. */
     /* The remaining replicated state. */
     struct u48 registered_ms;
+    struct u48 activation_revision; /* This member and the next are as in struct point. */
+    bool synchronizing;
     uint32_t lease_ms, grace_ms, max_work_ms, max_stale_ms;
     struct random_id process;
     uint64_t report_version; /* Version of its last committed ExposureReport, or 0. */

@@ -9,6 +9,7 @@ test('permanent names use standard terms', python, args: [files('check_names.py'
 test('the page of limits matches the headers', python, args: [files('check_limits.py')], suite: 'house', timeout: 900)
 test('rewritten files contain no retired word', python, args: [files('check_words.py')], suite: 'house', timeout: 900)
 test('each rule of the leases is needed', python, args: files('check_model.py', '../../docs/model/leases.pml'), suite: 'house', timeout: 900)
+test('each rule about lag is needed', python, args: files('check_model.py', '../../docs/model/lag.pml'), suite: 'house', timeout: 900)
 test('each rule of the exposures is needed', python, args: files('check_model.py', '../../docs/model/exposures.pml'), suite: 'house', timeout: 900)
 test('the console\'s pages are complete', python, args: [files('check_pages.py'), meson.project_source_root()], suite: 'house', timeout: 900)
 test('each alert has its test', python, args: [files('../e2e/test_monitoring.py'), '--files'], suite: 'house', timeout: 900,

@@ -56,6 +56,7 @@ static const struct mapping mappings[] = {
     {"EVENT_TIMED_OUT", ENTITY, DELETE, "grant", "id", INFORMATIONAL},
     {"EVENT_ROLES_CHANGED", USER_ACCESS, ASSIGN_ROLE, "roles", "member", LOW},
     {"EVENT_POINT_REGISTERED", ENTITY, CREATE, "point", "id", INFORMATIONAL},
+    {"EVENT_POINT_ACTIVATED", ENTITY, UPDATE, "point", "id", INFORMATIONAL},
     {"EVENT_POINT_FENCED", ENTITY, UPDATE, "point", "id", LOW},
     {"EVENT_POINT_ENDED", ENTITY, DELETE, "point", "id", INFORMATIONAL},
     {"EVENT_BARRIER_COMPLETED", ENTITY, UPDATE, "barrier", "id", INFORMATIONAL},

@@ -231,7 +231,8 @@ static void add_end_entry(struct evidence *evidence, const struct lapse_audit_re
     json_t *point;
     evidence->points_in_scope = 0;
     json_object_foreach (evidence->points, instance, point) {
-        evidence->points_in_scope += scope_has(audit_member(point, "scope"), audit_text(event, "grant.resource"));
+        evidence->points_in_scope += !json_is_true(audit_member(point, "synchronizing")) &&
+                                     scope_has(audit_member(point, "scope"), audit_text(event, "grant.resource"));
         record_advisory(evidence, point);
     }
 }
@@ -425,6 +426,8 @@ static void handle_point(struct evidence *evidence, const json_t *event)
     session_end_record_lease(evidence->leases, event);
     if (strcmp(type, "EVENT_POINT_REGISTERED") == 0)
         json_object_set(evidence->points, instance, audit_member(event, "point"));
+    else if (strcmp(type, "EVENT_POINT_ACTIVATED") == 0)
+        json_object_del(json_object_get(evidence->points, instance), "synchronizing");
     else if (strcmp(type, "EVENT_POINT_ENDED") == 0)
         json_object_del(evidence->points, instance);
 }

@@ -285,6 +285,7 @@ static void add_point(struct output_table *table, const void *item, int64_t now_
     output_table_strings(table, (size_t)point->termination < ARRAY_LEN(modes) ? modes[point->termination] : "?",
                          point->absent_since_ms != 0 ? "absent"
                          : point->fenced             ? "fenced"
+                         : point->synchronizing      ? "synchronizing"
                                                      : "registered",
                          point->principal, point->address, NULL);
 }

@@ -461,7 +461,7 @@ static void run_iteration_task(struct client_task *task)
 static bool find_grant(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant)
 {
     const struct lapse_guard *guard = arg;
-    if (query->token_sha256.len > 0)
+    if (query->token_sha256.len > 0 || !guard->sessions.has_had_lease)
         return false;
     struct guard_match match = guard_cache_find(guard->cache, query, time_ms);
     if (match.entry == NULL || match.verdict != GRANT_ALLOWS || match.entry->max_uses > 0)

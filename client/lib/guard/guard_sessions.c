@@ -357,6 +357,7 @@ void guard_sessions_reset(struct guard_sessions *sessions)
 {
     struct lapse_guard_session *session;
     sessions->received = 0;
+    sessions->has_had_lease = false;
     TAILQ_FOREACH (session, &sessions->ending, in_ending)
         session->settled = 0;
     guard_exposures_reset(&sessions->exposures);

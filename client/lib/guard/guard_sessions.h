@@ -158,6 +158,9 @@ struct guard_sessions {
     TAILQ_HEAD(, lapse_guard_session) calls;
     TAILQ_HEAD(, lapse_guard_session) ending; /* The sessions in the state ENDING, oldest first. */
     uint64_t received; /* The latest revision that was applied to the cache, as in guard_state. */
+    /* The current instance has received a lease. Until then, barriers may skip it, so no session may move to a grant
+     * that the exposure of the previous instance does not list (rule P10 in docs/design/leases.md). */
+    bool has_had_lease;
     struct guard_exposures exposures;
     struct session_reports reports, reports_in_flight;
     uint32_t n_reports, n_in_flight;

@@ -289,6 +289,7 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
         stream->ping_due_us = min_i64(stream->ping_due_us, now_us + max_i64(part_us, PING_RETRY_US));
     }
     pthread_mutex_lock(&guard->lock);
+    guard->sessions.has_had_lease = guard->state.valid_until_us != 0;
     if (guard->state.time_us != 0) {
         guard->clock.time_us = guard->state.time_us;
         guard->clock.at_us = guard->state.time_at_us;
@@ -590,6 +591,9 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **why
     }
     *why = "timeout waiting for a lease renewal";
     int64_t at_us = stream->lease_renewed_us + guard_renewal_timeout_us(&guard->timeouts, lease_us(guard));
+    /* The first pong follows the activation, for which the point must first catch up with the events. */
+    if (guard->state.time_us == 0)
+        at_us = max_i64(at_us, stream->event_us + lease_us(guard));
     /* Allow extra time after an event. A node with many points is then busy with their acknowledgements, but still
      * healthy. */
     if (stream->event_us > stream->lease_renewed_us)

@@ -5,7 +5,9 @@
 
 #include "client/lib/guard/guard_internal.h"
 #include "net/grpc/grpc_server.h"
+#include "node/api/point_stream.h"
 #include "node/leases/lease_leader.h"
+#include "node/leases/lease_node_internal.h"
 #include "node/shared/renewal_gate.h"
 #include "raft/replica/replica.h"
 #include "store/enforcement/exposure_evidence.h"
@@ -100,6 +102,42 @@ WRAP(struct renewal, renewal_gate_issue, (struct renewal_gate * gate))
         return __real_renewal_gate_issue(gate);
     struct renewal_gate copy = *gate;
     return __real_renewal_gate_issue(&copy);
+}
+
+WRAP(uint32_t, lease_cut_renewal_ms, (struct lease_node * node, struct lease_entry *entry, int64_t now_us))
+{
+    const uint32_t ttl_ms = __real_lease_cut_renewal_ms(node, entry, now_us);
+    return is_broken(BREAK_LAG) && ttl_ms < entry->lease_ms ? 0 : ttl_ms;
+}
+
+WRAP(uint32_t, lease_leader_batch_limit, (struct lease_leader * leader, int64_t now_us))
+{
+    const uint32_t limit = __real_lease_leader_batch_limit(leader, now_us);
+    return is_broken(BREAK_PACING) ? UINT32_MAX : limit;
+}
+
+WRAP(void, point_registered, (struct point_stream * stream, uint64_t revision))
+{
+    if (is_broken(BREAK_ACTIVATION))
+        stream->sync.state = POINT_SYNC_COMPLETE;
+    __real_point_registered(stream, revision);
+}
+
+WRAP(bool, store_point_get, (const struct store *store, struct random_id instance, struct point *point))
+{
+    const bool exists = __real_store_point_get(store, instance, point);
+    if (exists && is_broken(BREAK_ACTIVATION))
+        point->synchronizing = false;
+    return exists;
+}
+
+WRAP(lapse_result, point_parse_registration,
+     (struct point_stream * stream, struct slice bytes, struct point_write *write, struct lapse_error *error))
+{
+    const lapse_result result = __real_point_parse_registration(stream, bytes, write, error);
+    if (is_broken(BREAK_FIRST_SYNC))
+        stream->sync.state = POINT_SYNC_COMPLETE;
+    return result;
 }
 
 /* --- The store --- */

@@ -13,6 +13,10 @@
     X(BREAK_ADMISSION, "admission", "the leader forgets which enforcement points it has admitted")                     \
     X(BREAK_FAR, "far", "the leader never lengthens the node leases for distant regions")                              \
     X(BREAK_GATE, "gate", "an edge renews a lease from a copy of the gate, which the core never sees")                 \
+    X(BREAK_LAG, "lag", "P5: a node refuses a renewal while any revocation is in flight")                              \
+    X(BREAK_FIRST_SYNC, "first-sync", "P10: barriers wait for a point during its first synchronization")               \
+    X(BREAK_ACTIVATION, "activation", "P10: a point gets leases although barriers skip it")                            \
+    X(BREAK_PACING, "pacing", "the leader does not pace bulk revocations and mass expiries")                           \
     X(BREAK_ACK, "ack", "a guard confirms the end of a grant that stays in its cache")                                 \
     X(BREAK_MOVE, "move", "a guard discards its lease when it follows a failover hint")                                \
     X(BREAK_CACHE_BACK, "cache-back", "a guard's cache returns to an earlier state of a grant")                        \

@@ -132,6 +132,8 @@ static void draw_config(void)
     /* Use small sizes, because virtual disks are in memory. */
     config->segment_bytes = config->disk_reserve_bytes = 128u << 10;
     config->audit_reserve_bytes = 0;
+    if (features_have_any(ALL_CONDITIONS))
+        config->segment_bytes = 8u << 20; /* Each new segment costs several syncs. */
     if (feature_is_enabled(WITH_SNAPSHOTS)) {
         config->snapshot_bytes = (uint64_t)sim_spread(1000, 16000);
         config->ring_events = (uint32_t)sim_spread(16, 256);

@@ -6,6 +6,7 @@
 #include "client/lib/guard/guard_internal.h"
 #include "proto/model.h"
 #include "store/store.h"
+#include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
@@ -39,7 +40,10 @@ static struct known_exposure *find_exposure(uint64_t id)
 static struct known_grant *take_grant(struct slice *grants)
 {
     struct exposed_grant exposed;
-    return exposed_grant_next(grants, &exposed) ? history_find_grant_by_id(exposed.grant) : NULL;
+    struct known_grant *grant = NULL;
+    while (grant == NULL && exposed_grant_next(grants, &exposed))
+        grant = history_find_grant_by_id(exposed.grant); /* The history omits the grants of availability.c. */
+    return grant;
 }
 
 /* Returns whether the cluster may be unable to list the grants in a scope, because of a limit or a restore. */
@@ -49,7 +53,7 @@ static bool may_widen(struct slice scope)
     for (uint32_t i = 0; i < world.n_grants; i++)
         n += scope_overlaps(scope, slice_str(world.grants[i]->resource));
     return n > LIMIT_EXPOSURE_GRANTS || feature_is_enabled(WITH_LOW_LIMITS) || feature_is_enabled(WITH_BURSTS) ||
-           history_epoch() > 1;
+           features_have_any(FEATURE_BIT(WITH_SUSTAINED_LOAD) | FEATURE_BIT(WITH_LARGE_BATCH)) || history_epoch() > 1;
 }
 
 /* --- The history --- */

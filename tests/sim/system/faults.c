@@ -24,7 +24,7 @@ struct fault *faults_record(enum feature kind, struct enforcement_point *point)
     return &world.faults[world.n_faults++];
 }
 
-bool faults_occurred(uint64_t kinds, const struct enforcement_point *point, int64_t from_us, int64_t to_us)
+bool faults_occurred(feature_set kinds, const struct enforcement_point *point, int64_t from_us, int64_t to_us)
 {
     for (const struct fault *fault = world.faults; fault < world.faults + world.n_faults; fault++)
         if ((kinds & FEATURE_BIT(fault->kind)) != 0 && (fault->point == NULL || fault->point == point) &&

@@ -14,6 +14,6 @@ void faults_keep_report(const struct command *command);
 /* Records a fault that the caller brings about itself. The caller sets `ended_us`. */
 struct fault *faults_record(enum feature kind, struct enforcement_point *point);
 /* Returns whether a fault of the set `kinds` was active between the two times, at the cluster or at `point`. */
-bool faults_occurred(uint64_t kinds, const struct enforcement_point *point, int64_t from_us, int64_t to_us);
+bool faults_occurred(feature_set kinds, const struct enforcement_point *point, int64_t from_us, int64_t to_us);
 
 #endif

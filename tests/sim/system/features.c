@@ -8,12 +8,16 @@ static const struct {
     uint32_t percent;
 } features[] = {FEATURES(FEATURE_ROW)};
 
-static uint64_t enabled;
+static feature_set enabled;
 
-void features_draw(uint64_t with, uint64_t without)
+void features_draw(feature_set with, feature_set without)
 {
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         enabled |= features[feature].percent > 0 && sim_chance(features[feature].percent) ? FEATURE_BIT(feature) : 0;
+    if ((with & ALL_CONDITIONS) != 0)
+        enabled &= ~(ALL_FAULTS | FEATURE_BIT(WITH_RESTORE) | FEATURE_BIT(WITH_ROLLBACK) | FEATURE_BIT(WITH_REGIONS) |
+                     FEATURE_BIT(WITH_FAR_REGIONS) | FEATURE_BIT(WITH_SNAPSHOTS) | FEATURE_BIT(WITH_TRANSIENT_POINTS) |
+                     FEATURE_BIT(WITH_FALSE_HINTS) | FEATURE_BIT(WITH_LOST_HINTS) | FEATURE_BIT(WITH_PREEMPTION));
     enabled = (enabled | with) & ~without;
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         if (feature_is_enabled(feature))
@@ -25,7 +29,12 @@ bool feature_is_enabled(enum feature feature)
     return (enabled & FEATURE_BIT(feature)) != 0;
 }
 
-enum feature feature_pick(uint64_t set)
+bool features_have_any(feature_set set)
+{
+    return (enabled & set) != 0;
+}
+
+enum feature feature_pick(feature_set set)
 {
     if ((set & enabled) == 0)
         return FEATURE_COUNT;

@@ -40,9 +40,18 @@
     X(WITH_POINT_REPLACE, "point-replace", 20)                                                                         \
     X(WITH_POINT_LOCK, "point-lock", 10)
 
+/* Conditions that persist (availability.h). */
+#define CONDITION_FEATURES(X)                                                                                          \
+    X(WITH_SUSTAINED_LOAD, "sustained-load", 0)                                                                        \
+    X(WITH_DISTANT_POINTS, "distant-points", 0)                                                                        \
+    X(WITH_LARGE_BATCH, "large-batch", 0)                                                                              \
+    X(WITH_SLOW_SYNCS, "slow-syncs", 0)                                                                                \
+    X(WITH_LOST_NODE, "lost-node", 0)
+
 #define FEATURES(X)                                                                                                    \
     COMMAND_FEATURES(X)                                                                                                \
     FAULT_FEATURES(X)                                                                                                  \
+    CONDITION_FEATURES(X)                                                                                              \
     /* Grants */                                                                                                       \
     X(WITH_SHORT_GRANTS, "short-grants", 70)                                                                           \
     X(WITH_EXTENSIONS, "extensions", 60)                                                                               \
@@ -81,18 +90,22 @@
 
 #define FEATURE_IDENTIFIER(identifier, name, percent) identifier,
 enum feature { FEATURES(FEATURE_IDENTIFIER) FEATURE_COUNT };
-_Static_assert(FEATURE_COUNT <= 64, "a set of features is a 64-bit mask");
+typedef unsigned __int128 feature_set;
+_Static_assert(FEATURE_COUNT <= 8 * sizeof(feature_set), "a set has one bit for each feature");
 
-#define FEATURE_BIT(feature) (UINT64_C(1) << (feature))
+#define FEATURE_BIT(feature) ((feature_set)1 << (feature))
 #define FEATURE_OR(identifier, name, percent) | FEATURE_BIT(identifier)
 #define ALL_COMMANDS (0 COMMAND_FEATURES(FEATURE_OR))
 #define ALL_FAULTS (0 FAULT_FEATURES(FEATURE_OR))
+#define ALL_CONDITIONS (0 CONDITION_FEATURES(FEATURE_OR))
 
-/* Draws the features of this run. Those in `with` are enabled and those in `without` are disabled in any case. */
-void features_draw(uint64_t with, uint64_t without);
+/* Draws the features of this run. Those in `with` are enabled and those in `without` are disabled in any case.
+ * A run with a persistent condition stays within the operating envelope, unless `with` has a fault. */
+void features_draw(feature_set with, feature_set without);
 bool feature_is_enabled(enum feature feature);
+bool features_have_any(feature_set set);
 /* Returns a random enabled feature of `set`, or FEATURE_COUNT if there is none. */
-enum feature feature_pick(uint64_t set);
+enum feature feature_pick(feature_set set);
 const char *feature_name(enum feature feature);
 
 #endif

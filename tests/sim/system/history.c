@@ -5,12 +5,13 @@
 
 #include "base/minmax.h"
 #include "node/core/core_audit.h"
+#include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/exposures.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/wrap.h"
 
-#define REVISIONS_MAX 65536u
+#define REVISIONS_MAX 524288u
 #define RECENT_GRANTS 80u
 /* Maximum age of a committed event that a progress message omits: the 2 s of G7, and 100 ms for the difference between
  * two nodes' estimates of cluster time. */
@@ -159,6 +160,8 @@ static void record_event(const struct store_event *event, int64_t now_ms)
                                                               .applied_ms = max_i64(now_ms, event->time_ms),
                                                               .bulk_revocations = bulk_revocations};
     history.time_ms = max_i64(history.time_ms, event->time_ms);
+    if (event->grant != NULL && availability_owns_subject(event->grant->subject))
+        return;
     if (event->grant != NULL && event->type != STORE_EVENT_BARRIER_COMPLETED) {
         update_grant(event);
         return;
@@ -298,7 +301,7 @@ static void on_resync(void *arg, const char *reason)
 
 static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
 {
-    if (!history.is_frozen)
+    if (!history.is_frozen && !availability_owns_subject(slice_str(grant->subject)))
         subscriber.states[history_find_grant(grant->id)->number] = grant->state;
 }
 

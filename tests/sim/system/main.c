@@ -31,7 +31,7 @@ static const char *const counter_names[] = {COUNTERS(LIST_NAME)};
 
 static struct {
     uint64_t first, count;
-    uint64_t with, without;
+    feature_set with, without;
     enum planted_break planted;
     bool traces, runs_twice, expects_caught;
     const char *program;
@@ -94,10 +94,10 @@ static uint64_t parse_number(const char *text)
     return number;
 }
 
-static uint64_t parse_features(const char *text)
+static feature_set parse_features(const char *text)
 {
     char *list = strdupa(text);
-    uint64_t set = 0;
+    feature_set set = 0;
     for (const char *name; (name = strsep(&list, ",")) != NULL;) {
         if (strcmp(name, "faults") == 0) {
             set |= ALL_FAULTS;
@@ -173,9 +173,9 @@ static void parse_options(int argc, char **argv)
     }
     if (optind < argc)
         reject_argument("unexpected argument", argv[optind]);
-    if ((settings.with & settings.without) != 0)
-        reject_argument("--with and --without both name",
-                        feature_name(__builtin_ctzll(settings.with & settings.without)));
+    for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
+        if ((settings.with & settings.without & FEATURE_BIT(feature)) != 0)
+            reject_argument("--with and --without both name", feature_name(feature));
 }
 
 /* --- One seed --- */
@@ -222,7 +222,7 @@ static bool run_seed(uint64_t seed, struct result *out)
     return status == 0;
 }
 
-static void print_features(const char *option, uint64_t set)
+static void print_features(const char *option, feature_set set)
 {
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++) {
         if ((set & FEATURE_BIT(feature)) != 0) {

@@ -1,7 +1,7 @@
 # The whole-system simulation: world.h.
 system_sources = files(
   'runtime/loop.c', 'runtime/network.c', 'runtime/platform.c', 'runtime/scheduler.c', 'runtime/threads.c',
-  'breaks.c', 'cluster.c', 'commands.c', 'exposures.c', 'faults.c', 'features.c', 'history.c', 'main.c', 'oracle.c',
+  'availability.c', 'breaks.c', 'cluster.c', 'commands.c', 'exposures.c', 'faults.c', 'features.c', 'history.c', 'main.c', 'oracle.c',
   'points.c', 'scenario.c', 'workload.c')
 system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
   command: [python, '@INPUT0@', '@OUTPUT@', system_sources])
@@ -34,11 +34,20 @@ system_tests = {
   'sim G7 gapless': ['--first', '3001', '--seeds', '40', '--with', 'snapshots,node-partition,node-kill'],
   'sim G10 restore': ['--first', '4001', '--seeds', '15', '--with', 'restore', '--without', 'rollback'],
   'sim G10 rollback': ['--first', '5001', '--seeds', '15', '--with', 'rollback'],
+  # One seed of these profiles costs as much as ten of the others, so their names exclude them from the runs with new seeds.
+  'sim of G11 under load': ['--seeds', '5', '--with', 'sustained-load,distant-points'],
+  'sim of G11 with large batches': ['--seeds', '4', '--with', 'large-batch,distant-points'],
+  'sim of G11 with a lost node': ['--seeds', '4', '--with', 'sustained-load,lost-node'],
+  'sim of G5 under load and faults': ['--seeds', '4', '--with', 'sustained-load,distant-points,node-kill,point-partition,point-pause'],
   'sim of the system is deterministic': ['--first', '6001', '--seeds', '15', '--twice'],
 }
 foreach name, arguments : system_tests
   test(name, system_sim, args: arguments, suite: 'sim', timeout: 0)
 endforeach
+
+# A known defect (docs/guarantees.md): elections fail repeatedly on slow disks. Only a violation of G11 counts as the expected failure.
+test('expected failure: sim of G11 with slow syncs', find_program('sh'), suite: 'sim', timeout: 0,
+     args: ['-c', '"$0" --seeds 3 --with sustained-load,slow-syncs 2>&1 | grep -m1 -A1 "^FAILED seed" | grep "G11 available"', system_sim])
 
 # Each planted defect, with the features under which the oracle catches it soon.
 small_runs = [short_runs, '--without', 'five-nodes,many-derived-grants,node-kill,node-stop,node-power-loss,node-pause,quorum-loss,slow-disk']
@@ -54,6 +63,10 @@ system_breaks = {
   'admission': short_runs,
   'far': ['--with', 'far-regions', '--without', 'restore,rollback,long-leases'],
   'gate': short_runs,
+  'lag': ['--with', 'sustained-load,distant-points'],
+  'first-sync': ['--with', 'large-batch,distant-points'],
+  'activation': short_runs,
+  'pacing': ['--with', 'large-batch,distant-points'],
   'ack': short_runs,
   'move': [short_runs, '--with', 'false-hints', '--without', 'faults'],
   'cache-back': short_runs,

@@ -8,6 +8,7 @@
 #include "client/lib/guard/guard_internal.h"
 #include "client/lib/codec.h"
 #include "client/rpc.h"
+#include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
@@ -260,25 +261,15 @@ static void check_kept_sessions(const struct instance *instance)
     }
 }
 
-static void check_needless_denial(const struct instance *instance)
-{
-    const uint64_t causes = ALL_FAULTS | FEATURE_BIT(WITH_RESTORE);
-    /* Between distant regions, the first leases are too short until the cluster has measured the distance. */
-    if (instance_has_guard(instance) && !instance->is_stopping && instance->lease_seen_us != 0 &&
-        !feature_is_enabled(WITH_FAR_REGIONS) && !history_is_frozen() &&
-        !faults_occurred(causes, instance->point, 0, sim_now_us()))
-        oracle_report(NO_NEEDLESS_DENIAL, "%s has stopped deciding", instance->point->id);
-}
-
 void oracle_check_leases(void)
 {
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++) {
         struct instance *instance = point->instance;
         if (has_path_to_quorum(point->host))
             instance->quorum_seen_us = sim_now_us();
+        availability_check(instance);
         if (!instance_is_deciding(instance)) {
             check_kept_sessions(instance);
-            check_needless_denial(instance);
             continue;
         }
         instance->lease_seen_us = sim_now_us();
@@ -313,7 +304,7 @@ static bool must_be_audited(const struct known_session *session)
     if (instance == NULL || session->access->grant->is_from_old_epoch)
         return false;
     /* A guard that closes sends its last reports only for a limited time. */
-    const uint64_t obstacles = ALL_FAULTS & ~FEATURE_BIT(WITH_POINT_STOP);
+    const feature_set obstacles = ALL_FAULTS & ~FEATURE_BIT(WITH_POINT_STOP);
     return instance_has_guard(instance) ||
            (instance->has_exited_cleanly && !feature_is_enabled(WITH_FAR_REGIONS) &&
             !faults_occurred(obstacles, instance->point, instance->ended_us - 10 * SECOND, instance->ended_us));

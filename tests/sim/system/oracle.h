@@ -18,7 +18,7 @@
     X(COMPLETE_AUDIT, "G9 every session is in the audit log")                                                          \
     X(NO_RETURN_OF_ACCESS, "G10 ended access does not return")                                                         \
     X(EXPOSURES_CLEAR, "exposures are resolved after all faults")                                                      \
-    X(NO_NEEDLESS_DENIAL, "no lease is lost without a fault")                                                          \
+    X(AVAILABLE, "G11 available")                                                                                      \
     X(RECOVERY, "recovery after all faults")
 
 #define COUNTERS(X)                                                                                                    \
@@ -33,6 +33,8 @@
     X(COUNT_AUDITED, "audited sessions")                                                                               \
     X(COUNT_SNAPSHOTS, "installed snapshots")                                                                          \
     X(COUNT_RESYNCS, "watch resyncs")                                                                                  \
+    X(COUNT_LOAD, "revocations of the load")                                                                           \
+    X(COUNT_BYSTANDERS, "bystander sessions")                                                                          \
     X(COUNT_MOVES, "moves of guards")
 
 #define LIST_IDENTIFIER(identifier, name) identifier,
@@ -69,7 +71,7 @@ void oracle_check_decisions(const struct known_grant *grant);
 void oracle_count_use(const struct enforcement_point *point, struct known_grant *grant);
 /* No guard may decide under an instance whose lease has expired according to the history, or without a quorum.
  * No guard may keep a session past the point's maximum time without a lease.
- * No guard may lose its lease in a run without faults, even if it follows false hints. */
+ * Also calls availability_check. */
 void oracle_check_leases(void);
 /* A guard must not terminate a session for lack of a lease before the point's maximum time has passed. */
 void oracle_check_stale_termination(const struct known_session *session);

@@ -11,6 +11,7 @@
 
 #include "base/minmax.h"
 #include "client/lib/guard/guard_internal.h"
+#include "tests/sim/system/availability.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
@@ -342,6 +343,10 @@ static void on_terminate_session(void *arg, struct lapse_guard_session *handle,
                                  const struct lapse_guard_termination *ending)
 {
     struct known_session *session = lapse_guard_session_data(handle);
+    if (session == NULL) {
+        availability_release_bystander(arg, ending->reason);
+        return;
+    }
     sim_trace("must end %s: %s", session->description, ending->reason);
     if (strcmp(ending->reason, "STALE") == 0)
         oracle_check_stale_termination(session);
@@ -378,7 +383,8 @@ static void on_scan(void *instance)
 
 static void on_grant(void *arg, const struct lapse_grant *grant)
 {
-    thread_wake_all(&((struct instance *)arg)->changed);
+    if (!availability_owns_subject(slice_str(grant->subject)))
+        thread_wake_all(&((struct instance *)arg)->changed);
 }
 
 static void on_grant_removed(void *arg, const char *grant)
@@ -521,6 +527,7 @@ static void run_instance(void *arg)
     const struct enforcement_point *point = instance->point;
     open_guard(instance);
     while (!instance->is_stopping) {
+        availability_admit_bystander(instance);
         struct known_grant *grant = history_pick_grant(instance->area);
         if (grant != NULL && sim_now_us() < world.active_until_us && !history_is_frozen() &&
             (point->kind != POINT_PROVISIONER || !has_open_access(point, grant)))
@@ -528,6 +535,7 @@ static void run_instance(void *arg)
         if (!instance->is_stopping)
             (void)thread_wait(&instance->changed, sim_now_us() + sim_spread(20 * MILLISECOND, SECOND));
     }
+    availability_release_bystander(instance, NULL);
     close_guard(instance);
     sim_trace("has exited");
     instance->has_exited_cleanly = true;
@@ -539,8 +547,12 @@ static void start_instance(struct enforcement_point *point, const char *area, ui
     if (may_rename && feature_is_enabled(WITH_ID_CHANGES) && sim_chance(50))
         (void)snprintf(point->id, sizeof point->id, "%s-%u", point->name, sim_below(100));
     struct instance *instance = mem_alloc(sizeof *instance);
-    *instance = (struct instance){
-        .point = point, .area = area, .locations = locations, .ended_us = FOREVER, .quorum_seen_us = sim_now_us()};
+    *instance = (struct instance){.point = point,
+                                  .area = area,
+                                  .locations = locations,
+                                  .started_us = sim_now_us(),
+                                  .ended_us = FOREVER,
+                                  .quorum_seen_us = sim_now_us()};
     point->instance = instance;
     sim_trace("starts %s for %s at the locations %#x", point->id, area, locations);
     instance->process = process_start(point->host, point->id, run_instance, instance);
@@ -584,9 +596,11 @@ static void add_point(enum point_kind kind)
     (void)snprintf(point->name, sizeof point->name, "%s%c", kinds[kind].name, '0' + world.n_points);
     strcpy(point->id, point->name);
     point->host = host_new(point->id, sim_below(3));
-    point->lease_ms = (uint32_t)(feature_is_enabled(WITH_LONG_LEASES) ? sim_between(20000, 40000)
-                                 : has_regions                        ? sim_between(3000, 5000)
-                                                                      : sim_between(1000, 3000));
+    availability_connect_host(point->host);
+    point->lease_ms = (uint32_t)(availability_has_profile()             ? LIMIT_LEASE_MS_DEFAULT
+                                 : feature_is_enabled(WITH_LONG_LEASES) ? sim_between(20000, 40000)
+                                 : has_regions                          ? sim_between(3000, 5000)
+                                                                        : sim_between(1000, 3000));
     point->terminate_timeout_ms = (uint32_t)sim_between(200, min_i64(point->lease_ms * 2 / 3, 2000));
     if (feature_is_enabled(WITH_MAX_WORK) && (kind == POINT_GATEWAY || kind == POINT_PROXY))
         point->max_work_ms = (uint32_t)sim_between(2000, 15000);

@@ -1,5 +1,6 @@
 #include "tests/sim/system/scenario.h"
 
+#include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/commands.h"
 #include "tests/sim/system/exposures.h"
@@ -19,7 +20,7 @@ struct world world;
 /* Runs people, operators and faults for `duration_us`, and then waits until all of them have finished. */
 static void run_activity(int64_t duration_us, struct lapse_client *operator, bool saves_state)
 {
-    struct thread *threads[PEOPLE + OPERATORS + 3], **end = threads;
+    struct thread *threads[PEOPLE + OPERATORS + 4], **end = threads;
     world.active_until_us = sim_now_us() + duration_us;
     for (uint32_t i = 0; i < PEOPLE; i++)
         *end++ = thread_spawn(workload_run, &world.people[i]);
@@ -29,6 +30,8 @@ static void run_activity(int64_t duration_us, struct lapse_client *operator, boo
     if (feature_is_enabled(WITH_ATTESTATIONS))
         *end++ = thread_spawn(exposures_run_attestations, NULL);
     *end++ = thread_spawn(faults_run, NULL);
+    if (availability_has_profile())
+        *end++ = thread_spawn(availability_run, NULL);
     thread_sleep(sim_between(0, duration_us / 2));
     if (saves_state && feature_is_enabled(WITH_ROLLBACK)) {
         cluster_copy_directories();
@@ -175,10 +178,13 @@ static void run_scenario(void *unused)
     cluster_create();
     struct lapse_client *operator= cluster_connect(OPERATOR, NULL);
     workload_configure(operator);
+    if (availability_has_profile())
+        availability_prepare();
     history_start_subscriber(process_current()->host);
     points_create();
     (void)thread_spawn(oracle_monitor, NULL);
-    run_activity(sim_between(8 * SECOND, 20 * SECOND), operator, true);
+    run_activity(feature_is_enabled(WITH_LARGE_BATCH) ? 20 * SECOND : sim_between(8 * SECOND, 20 * SECOND), operator,
+                 true);
     if (feature_is_enabled(WITH_ROLLBACK)) {
         observe_rollback();
         sim_stop();

@@ -5,6 +5,7 @@
 #include "base/random.h"
 #include "proto/policy/account.h"
 #include "proto/policy/login.h"
+#include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
@@ -24,7 +25,8 @@
 static lapse_result apply_policy(struct lapse_client *operator, const char * name, const char *requesters,
                                  const char *action, struct lapse_error *error)
 {
-    const struct lapse_policy_rule rule = {
+    static const char *const everything[] = {"*"};
+    struct lapse_policy_rule rule = {
         .name = "all",
         .requesters = STRINGS(requesters),
         .subjects = STRINGS("user:*"),
@@ -35,6 +37,10 @@ static lapse_result apply_policy(struct lapse_client *operator, const char * nam
         .delegates = STRINGS("user:*"),
         .budget = {.time_ms = strcmp(name, TASK_POLICY) == 0 ? 2 * HOUR_MS : 0,
                    .helpers = strcmp(name, TASK_POLICY) == 0 ? 4 : 0}};
+    if (strcmp(name, LOAD_POLICY) == 0) {
+        rule.subjects = rule.resources = everything;
+        rule.n_resources = 1;
+    }
     const struct lapse_apply_policy_args args = {
         .policy = {.name = name, .revoke_disallowed = true, .rules = &rule, .n_rules = 1}};
     struct lapse_change change;
@@ -99,6 +105,8 @@ void workload_configure(struct lapse_client *operator)
     if (!lapse_is_ok(apply_policy(operator, PLAIN_POLICY, "user:*", ACTION, &error)) ||
         !lapse_is_ok(apply_policy(operator, TASK_POLICY, world.people[PEOPLE - 1].name, ACTION, &error)) ||
         !lapse_is_ok(apply_policy(operator, GROUP_POLICY, GROUP, ACTION, &error)) ||
+        (availability_has_profile() &&
+         !lapse_is_ok(apply_policy(operator, LOAD_POLICY, "user:dev-load*", ACTION, &error))) ||
         !lapse_is_ok(workload_replace_policy(operator, true, &error)))
         oracle_abort("lapse_apply_policy", &error);
 }

@@ -12,6 +12,8 @@
 #define REPLACEABLE_POLICY "replaceable"
 #define GROUP_POLICY "by-group"
 #define TASK_POLICY "tasks"
+/* The policy for the grants of availability.c, which allows all resources. */
+#define LOAD_POLICY "load"
 
 /* Fills world.people, and creates the roles, accounts and policies in the cluster. */
 void workload_configure(struct lapse_client *operator);

@@ -120,6 +120,8 @@ struct instance {
     uint8_t process_id[16]; /* The ID by which the cluster recognizes the process. */
     bool has_exited_cleanly;
     bool is_stopping;
+    struct lapse_guard_session *bystander; /* The bystander's session, or NULL. */
+    int64_t started_us;
     int64_t ended_us;       /* FOREVER while it runs. */
     int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
     int64_t lease_seen_us;  /* Last time at which it was seen to hold a lease. */

@@ -84,6 +84,28 @@ Test(guard_moves, an_explicit_move_requires_a_cached_grant_that_allows_the_query
     close_session(&f, session);
 }
 
+Test(guard_moves, G5_no_session_moves_before_the_first_lease_of_a_new_instance)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    begin(&f);
+    const int64_t deadline_ms = fake_edge_time_ms(f.edge) + 3600 * 1000;
+    put_grant(&f, write_grant_spec(2, deadline_ms));
+    struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "write", &decision);
+    SET(f.edge, ttl_ms, 0);
+    fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED);
+    WAIT_UNTIL(status_of(&f).registrations == 2);
+    const struct fake_grant newer = write_grant_spec(3, deadline_ms + 1);
+    const uint64_t revision = fake_edge_put(f.edge, &newer);
+    WAIT_FOR(f.edge, f.edge->messages.received >= revision);
+    expect_not(lapse_guard_session_move(session, fake_edge_id(3)));
+    expect_eq(f.seen.n_ends, 0);
+    (void)end_grant(&f, 2, GRANT_COMPLETED);
+    WAIT_FOR(&f.seen, f.seen.n_ends + f.seen.n_moves == 1);
+    expect_eq(f.seen.n_moves, 0);
+    close_session(&f, session);
+}
+
 Test(guard_moves, sessions_of_a_completed_grant_move_to_another_grant)
 {
     struct fixture f;

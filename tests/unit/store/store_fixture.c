@@ -78,6 +78,13 @@ void fixture_set_comment(struct command *command, const char *comment)
         command_set_reason(command, slice_str(comment));
 }
 
+struct command fixture_activate_point(uint64_t instance)
+{
+    return (struct command){.type = COMMAND_ACTIVATE_POINT,
+                            .principal = slice_str("user:ep"),
+                            .activate_point.instance = fixture_random_id(instance)};
+}
+
 struct command fixture_session(enum command_type type, uint64_t id, uint64_t instance, uint64_t grant, const char *text)
 {
     struct command command = {.type = type, .principal = slice_str("user:ep")};

@@ -31,6 +31,7 @@ struct request_key fixture_key(uint64_t number);
 struct random_id fixture_random_id(uint64_t number);
 /* Returns a point registration by user:ep with a lease of 3 s. */
 struct command fixture_register(const char *id, uint64_t instance, const char *scope);
+struct command fixture_activate_point(uint64_t instance);
 /* Returns REPORT_SESSION_START with the description `text`, or REPORT_SESSION_END with the record `text`, by user:ep.
  * `grant` may be 0. */
 struct command fixture_session(enum command_type type, uint64_t id, uint64_t instance, uint64_t grant,

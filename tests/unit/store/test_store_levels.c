@@ -102,7 +102,7 @@ Test(store_levels, a_command_needs_the_level_of_its_type_and_of_its_fields)
     expect_eq(level_of(&command), LEVEL_FIRST);
     command = raise_to(NEXT_LEVEL, "");
     expect_eq(level_of(&command), LEVEL_FIRST);
-    expect_eq(level_of_field(&layout_disk_command, COMMAND_LAST), LEVEL_FIRST);
+    expect_eq(level_of_field(&layout_disk_command, COMMAND_RESOLVE_EXPOSURE), LEVEL_FIRST);
     expect_eq(level_of_field(&layout_disk_command, NEXT_NUMBER), NEXT_LEVEL);
     expect_eq(level_of_field(&layout_policy, NEXT_NUMBER), LEVEL_FIRST);
     const struct slice note = slice_of("\xC2\x07\x00", 3); /* The empty field NEXT_NUMBER. */

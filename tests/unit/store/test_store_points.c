@@ -5,7 +5,9 @@
 
 #include "base/check.h"
 #include "proto/command/command_internal.h"
+#include "proto/command/levels.h"
 #include "store/enforcement/limits.h"
+#include "store/exposures.h"
 #include "store/limits.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
@@ -91,6 +93,101 @@ Test(store_points, a_new_instance_fences_the_older_one)
     /* An instance that is already fenced is not fenced again. */
     points_told(store, fixture_register("edge-1", 3, SCOPE), T0, &log);
     expect_eq(log.n, 2);
+    points_finish(store);
+}
+
+static struct command register_synchronizing(uint64_t instance)
+{
+    struct command command = fixture_register("edge-1", instance, SCOPE);
+    command.register_point.ends = TERMINATION_WHILE_RUNNING;
+    command.register_point.process = fixture_random_id(7);
+    command.register_point.synchronizing = true;
+    return command;
+}
+
+Test(store_points, G11_barriers_skip_an_instance_only_while_it_is_synchronizing)
+{
+    struct store *store = fixture_store(NULL);
+    points_activate(store, 1);
+    points_activate(store, 2);
+    fixture_must(store, register_synchronizing(1), T0);
+    expect_eq(points_barrier(store, points_revoke(store, 1)).outcome, OUTCOME_ENFORCED);
+    fixture_must(store, points_end(1, POINT_END_LEASE_EXPIRED), T0);
+    expect_eq(store_exposures_open(store), 0);
+
+    fixture_must(store, register_synchronizing(2), T0);
+    expect_not(fixture_must(store, fixture_activate_point(2), T0).repeated);
+    expect(fixture_must(store, fixture_activate_point(2), T0).repeated);
+    fixture_must(store, register_synchronizing(3), T0);
+    const uint64_t barrier = points_revoke(store, 2);
+    expect(store_barrier_waits_for(store, barrier, fixture_random_id(2)), "the predecessor still counts");
+    expect_not(store_barrier_waits_for(store, barrier, fixture_random_id(3)));
+    points_finish(store);
+}
+
+Test(store_points, G5_an_instance_resolves_no_exposure_until_it_has_received_its_activation)
+{
+    struct store *store = fixture_store(NULL);
+    points_activate(store, 1);
+    fixture_must(store, register_synchronizing(1), T0);
+    fixture_must(store, fixture_activate_point(1), T0);
+    fixture_must(store, points_end(1, POINT_END_LEASE_EXPIRED), T0);
+    struct exposure_report report = {.version = 1,
+                                     .revision = fixture_must(store, register_synchronizing(2), T0).revision};
+    expect_eq(fixture_apply(store, fixture_report(2, report, NULL, 0), T0).error.code, LAPSE_FAILED_PRECONDITION);
+    const uint64_t barrier = points_revoke(store, 1);
+    const uint64_t activated = fixture_must(store, fixture_activate_point(2), T0).revision;
+    expect_eq(fixture_apply(store, fixture_report(2, report, NULL, 0), T0).error.code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(points_barrier(store, barrier).outcome, OUTCOME_NOT_ENDED);
+    report.revision = activated;
+    fixture_must(store, fixture_report(2, report, NULL, 0), T0);
+    expect_eq(points_barrier(store, barrier).outcome, OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+Test(store_points, synchronization_requires_the_second_feature_level)
+{
+    const struct command commands[] = {fixture_register("edge-1", 1, SCOPE), register_synchronizing(1),
+                                       fixture_activate_point(1)};
+    for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
+        struct buf bytes;
+        buf_init(&bytes, LIMIT_COMMAND_BYTES);
+        expect(lapse_is_ok(command_encode(&commands[i], &bytes)));
+        expect_eq(level_of_command(buf_slice(&bytes)), i == 0 ? LEVEL_FIRST : LEVEL_SECOND);
+        buf_free(&bytes);
+    }
+}
+
+static const char *const listed_resources[] = {"*",      "db",       "db/*", "db/%21", "db/a",  "db/a-b", "db/a/*",
+                                               "db/a/b", "db/a/b/*", "db/b", "db0",    "web/*", "web/x"};
+#define LISTED_GRANTS (3 * ARRAY_LEN(listed_resources))
+
+static bool count_visit(void *visits, const struct grant *grant)
+{
+    for (size_t i = 0; i < LISTED_GRANTS; i++)
+        ((uint32_t *)visits)[i] += grant_id_compare(grant->id, fixture_id(i + 1)) == 0;
+    return true;
+}
+
+Test(store_points, a_snapshot_examines_exactly_the_grants_that_overlap_its_scope)
+{
+    static const char *const scopes[] = {"db/*", "db/a", "db/a/*", "db/a/b/c", "db/* db/a", "db/b web/*", "a", "z/*"};
+    struct store *store = fixture_store(NULL);
+    for (size_t i = 0; i < LISTED_GRANTS; i++)
+        points_activate_on(store, i + 1, listed_resources[i % ARRAY_LEN(listed_resources)]);
+    for (size_t s = 0; s < ARRAY_LEN(scopes); s++) {
+        struct store_scope_cursor cursor = {0};
+        uint32_t visits[LISTED_GRANTS] = {0}, calls = 0, n = 0;
+        while (
+            store_list_scope(store, slice_str(scopes[s]), &(struct store_filter){0}, &cursor, 2, count_visit, visits))
+            calls++;
+        for (size_t i = 0; i < LISTED_GRANTS; n += visits[i++]) {
+            const char *resource = listed_resources[i % ARRAY_LEN(listed_resources)];
+            expect_eq(visits[i], scope_overlaps(slice_str(scopes[s]), slice_str(resource)), "%s in %s", resource,
+                      scopes[s]);
+        }
+        expect_eq(calls, n / 2, "%s", scopes[s]);
+    }
     points_finish(store);
 }
 

@@ -172,7 +172,11 @@ static void send_segment(struct socket *socket, size_t len)
         memmove(socket->unsent.data, socket->unsent.data + len, socket->unsent.len);
     }
     const int64_t latency_us = draw_latency_us(socket->process->host, socket->remote_host);
-    socket->arrival_us = max_i64(socket->arrival_us, sim_now_us() + latency_us);
+    struct route *route = network_route(socket->process->host, socket->remote_host);
+    route->busy_until_us = max_i64(route->busy_until_us, sim_now_us());
+    if (route->bytes_per_second > 0)
+        route->busy_until_us += (int64_t)len * SECOND / route->bytes_per_second;
+    socket->arrival_us = max_i64(socket->arrival_us, route->busy_until_us + latency_us);
     socket->progress_us = sim_now_us();
     sim_after(socket->arrival_us - sim_now_us(), receive_segment, segment, 0);
 }
@@ -477,7 +481,10 @@ int64_t round_trip_us(int fd)
 {
     const struct socket *socket = network.sockets[fd];
     const bool is_connected = socket->state == SOCKET_HANDSHAKE || socket->state == SOCKET_OPEN;
-    return is_connected ? 2 * get_base_latency_us(socket->process->host, socket->remote_host) : 0;
+    const struct host *host = socket->process->host;
+    const struct route *route = network_route(host, socket->remote_host);
+    const int64_t permanent_delay_us = route->bytes_per_second > 0 ? route->delay_us : 0;
+    return is_connected ? 2 * (get_base_latency_us(host, socket->remote_host) + permanent_delay_us) : 0;
 }
 
 /* --- Listening --- */

@@ -13,9 +13,11 @@
 
 /* The path from one host to another. Faults may overlap, so each one adds to these values and later subtracts. */
 struct route {
-    int partitions;   /* Nothing passes while this is positive. */
-    int congestions;  /* Bytes arrive slowly and in small segments while this is positive. */
-    int64_t delay_us; /* Added to the latency. */
+    int partitions;           /* Nothing passes while this is positive. */
+    int congestions;          /* Bytes arrive slowly and in small segments while this is positive. */
+    int64_t delay_us;         /* Added to the latency. */
+    int64_t bytes_per_second; /* The bandwidth, or 0 for no limit. Excess bytes wait in an unlimited buffer. */
+    int64_t busy_until_us;    /* When that buffer is empty. */
 };
 
 struct route *network_route(const struct host *from, const struct host *to);

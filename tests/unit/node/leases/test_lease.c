@@ -397,7 +397,7 @@ Test(lease, a_cut_point_that_responds_late_needs_another_admission_for_a_renewal
     struct world_point *point = world_point(world, 1);
     point->deaf = true;
     uint64_t first = world_revoke(world);
-    world_run(world, 100);
+    world_run(world, 1100); /* More than a third of the lease. */
     /* The point's ack reaches the node, but the node's report is lost. */
     world->nodes[1].cut_off = true;
     point->received = point->enforced = store_revision(world->nodes[1].store);
@@ -405,6 +405,33 @@ Test(lease, a_cut_point_that_responds_late_needs_another_admission_for_a_renewal
     expect_eq(lease_node_renew(world->nodes[1].node, point->stream, world_clock(&world->nodes[1])), 0);
     world_run(world, 10);
     expect_geq(world_wait(world, first, 10000), 0);
+    finish_scenario(world);
+}
+
+/* Counts `bytes` of paced events at a new revision, and returns the leader's limit for the next batch after `ms`. */
+static uint32_t batch_limit_after(struct world *world, size_t bytes, int64_t ms)
+{
+    struct world_node *node = &world->nodes[world->leader];
+    const struct command request = fixture_request(++world->n_grants);
+    world_commit(world, &request);
+    world_run(world, 1);
+    lease_leader_count_paced_event(node->leader, store_revision(node->store), bytes, world_clock(node));
+    (void)lease_leader_batch_limit(node->leader, world_clock(node));
+    world_run(world, ms);
+    return lease_leader_batch_limit(node->leader, world_clock(node));
+}
+
+Test(lease, G11_a_batch_waits_for_a_lagging_point_but_not_for_a_stalled_one)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    expect_gt(batch_limit_after(world, 1000000, 0), 0, "there is no point");
+    struct world_point *point = world_point(world, 1);
+    expect_gt(batch_limit_after(world, 1000000, 200), 0, "the point has acknowledged the events");
+    point->deaf = true;
+    expect_eq(batch_limit_after(world, 1000000, 600), 0);
+    expect_gt(batch_limit_after(world, 1, 300), 0, "the slowest supported link has delivered the events");
+    world_run(world, 3000);
+    expect_gt(batch_limit_after(world, 1000000, 0), 0, "the point has been stalled for a lease");
     finish_scenario(world);
 }
 
@@ -473,7 +500,7 @@ Test(lease, a_node_that_lags_behind_an_old_barrier_gets_no_lease)
     finish_scenario(world);
 }
 
-Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_a_barrier)
+Test(lease, a_point_gets_no_renewal_a_third_of_a_lease_after_a_barrier_that_it_has_not_received)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 0);
@@ -481,9 +508,10 @@ Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_a_barrier)
     expect_gt(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
     point->deaf = true;
     (void)world_revoke(world);
-    expect_eq(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
     /* Record in the oracle the lease that the test has renewed directly above. */
-    point->renewed_until_us = world->now_us + 3100 * MS;
+    point->renewed_until_us = world->now_us + 3000 * MS;
+    world_run(world, 1020);
+    expect_eq(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
     finish_scenario(world);
 }
 

@@ -291,11 +291,21 @@ static struct desk *with_open_gate(void)
     return desk;
 }
 
+/* Delivers a node lease and any requested admission, and lets the node send its report. */
+static void renew_node_lease(struct desk *desk, int64_t now_us)
+{
+    struct answer answer = valid_response(desk);
+    answer.sent_us = now_us;
+    deliver_response(desk, answer, now_us);
+    lease_node_flush(desk->node, now_us);
+}
+
 static void revoke_a_grant(struct desk *desk, int64_t now_us)
 {
-    fixture_must(desk->store, fixture_request(1), T0);
-    fixture_must(desk->store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
-    fixture_must(desk->store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    const uint64_t grant = store_revision(desk->store);
+    fixture_must(desk->store, fixture_request(grant), T0);
+    fixture_must(desk->store, fixture_about(COMMAND_APPROVE, grant, "user:app1"), T0);
+    fixture_must(desk->store, fixture_about(COMMAND_REVOKE, grant, "user:ops"), T0);
     lease_node_applied(desk->node, now_us);
 }
 
@@ -315,11 +325,73 @@ Test(lease_node, G5_a_cut_closes_the_gate_and_its_report_has_the_last_renewal_of
     expect_eq(on_edge(desk, START_US + 100000).ttl_ms, 3000);
     revoke_a_grant(desk, START_US + 200000);
     expect_eq(on_edge(desk, START_US + 200000).ttl_ms, 0);
-    lease_node_flush(desk->node, START_US + 300000);
+    renew_node_lease(desk, START_US + 1200000);
     expect_eq(desk->item.state, LEASE_CUT);
-    expect_eq((int64_t)desk->item.left_us, drift_most_us(3000000) - 200000);
+    expect_eq((int64_t)desk->item.left_us, drift_most_us(3000000) - 1100000);
     lease_node_ack(desk->node, desk->stream, store_revision(desk->store), 0);
-    expect_eq(on_edge(desk, START_US + 300000).ttl_ms, 0, "no renewal before the point is admitted again");
+    expect_eq(on_edge(desk, START_US + 1200000).ttl_ms, 0, "no renewal before the point is admitted again");
+    desk_free(desk);
+}
+
+Test(lease_node, G11_a_point_with_a_bounded_lag_keeps_its_admission_and_gets_shortened_renewals)
+{
+    struct desk *desk = with_open_gate();
+    uint64_t revisions[100];
+    for (uint32_t i = 0; i < ARRAY_LEN(revisions); i++) {
+        const int64_t now_us = START_US + i * 100000;
+        renew_node_lease(desk, now_us);
+        revoke_a_grant(desk, now_us);
+        revisions[i] = store_revision(desk->store);
+        if (i < 4)
+            continue;
+        lease_node_ack(desk->node, desk->stream, revisions[i - 4], revisions[i - 4]);
+        expect_eq(renew_lease(desk, now_us), 2700);
+        expect_eq(on_edge(desk, now_us).ttl_ms, 0);
+    }
+    expect_eq(desk->admitted, 1);
+    desk_free(desk);
+}
+
+Test(lease_node, G5_pings_and_reconnects_extend_no_lease_past_the_oldest_barrier_that_was_not_received)
+{
+    struct desk *desk = with_open_gate();
+    for (uint32_t ms = 0; ms < 2000; ms += 250) {
+        const int64_t now_us = START_US + ms * 1000;
+        revoke_a_grant(desk, now_us);
+        desk->stream = lease_node_open(desk->node, fixture_random_id(1), desk, now_us);
+        lease_node_flush(desk->node, now_us);
+        renew_node_lease(desk, now_us);
+        expect_eq(renew_lease(desk, now_us), ms < 1000 ? 3000 - ms : 0);
+    }
+    desk_free(desk);
+}
+
+Test(lease_node, a_silent_point_is_reported_before_its_lease_expires)
+{
+    struct desk *desk = with_open_gate();
+    renew_node_lease(desk, START_US + 2900000);
+    revoke_a_grant(desk, START_US + 2900000);
+    renew_node_lease(desk, START_US + drift_most_us(3000000));
+    expect_eq(desk->item.state, LEASE_CUT);
+    desk_free(desk);
+}
+
+Test(lease_node, G5_a_synchronizing_point_gets_no_lease_until_it_has_received_its_activation)
+{
+    struct desk *desk = in_session();
+    struct command registration = fixture_register("p1", 1, "*");
+    registration.register_point.synchronizing = true;
+    store_free(desk->store);
+    desk->store = fixture_store(NULL);
+    const uint64_t registered = fixture_must(desk->store, registration, T0).revision;
+    lease_node_set_store(desk->node, desk->store, START_US);
+    deliver_response(desk, valid_response(desk), START_US);
+    lease_node_ack(desk->node, desk->stream, registered, registered);
+    expect_eq(renew_lease(desk, START_US), 0);
+    const uint64_t activated = fixture_must(desk->store, fixture_activate_point(1), T0).revision;
+    expect_eq(renew_lease(desk, START_US), 0);
+    lease_node_ack(desk->node, desk->stream, activated, registered);
+    expect_eq(renew_lease(desk, START_US), 3000);
     desk_free(desk);
 }
 

@@ -386,6 +386,8 @@ Test(lease_races, of_a_bulk_revocation_and_a_revocation_within_it_the_later_end_
     world_run(world, 5);
     /* The point has received the revocation, but not the completion of the bulk revocation. */
     lease_node_ack(node->node, point->stream, within.revision, within.revision);
+    expect_lt(lease_node_renew(node->node, point->stream, world_clock(node)), 3000);
+    world_run(world, 1020);
     expect_eq(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
     world_free(world);
 }

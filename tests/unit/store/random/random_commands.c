@@ -255,6 +255,7 @@ static void about_point(struct random_commands *world, struct command *command)
         command->register_point.address = slice_str(random_chance(world, 50) ? "postgresql://db-1:5432" : "");
         command->register_point.feature_level = random_chance(world, 70) ? level_newest() : 0;
         command->register_point.ends = (enum termination_mode)random_pick(world, TERMINATION_CANCEL_ONLY + 1);
+        command->register_point.synchronizing = world->n_instances % 3 == 0;
         command->register_point.process = fixture_random_id(random_pick(world, 3));
         command->register_point.max_work_ms = random_chance(world, 30) ? LIMIT_MAX_WORK_MS_MIN : 0;
         command->register_point.max_stale_ms =
@@ -664,6 +665,9 @@ static void fill_command(struct random_commands *world, struct command *command)
         command->prefer_leader.preference =
             slice_of("\n\2\10\2\n\2\10\1", 4 * random_pick(world, 3)); /* No node, node 2, or nodes 2 and 1. */
         break;
+    case COMMAND_ACTIVATE_POINT:
+        *command = fixture_activate_point(some_instance(world));
+        break;
     case COMMAND_REPORT_EXPOSURES:
         report_exposures(world, command);
         break;
@@ -717,6 +721,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_ADVANCE, 150},
         {COMMAND_SET_ROLES, 20},
         {COMMAND_REGISTER_POINT, 10},
+        {COMMAND_ACTIVATE_POINT, 15},
         {COMMAND_RECORD_RECEIPTS, 40},
         {COMMAND_DEREGISTER_POINT, 10},
         {COMMAND_REPORT_EXPOSURES, 30},

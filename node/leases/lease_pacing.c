@@ -1,0 +1,77 @@
+/* Paces the batches of a bulk revocation or a mass expiry (docs/design/leases.md#pacing-large-batches).
+ *
+ * A stream is never reordered, so renewals and urgent revocations wait behind all events that already have a revision.
+ * The leader therefore limits the events that may be in flight. It divides them into segments, and starts no batch
+ * while the window of segments is full. A segment leaves the window when all points have received it, or when the
+ * slowest supported link must have delivered it. */
+#include "node/leases/lease_leader_internal.h"
+
+/* The time for which a segment occupies half of a 16 Mbit/s link, which is one microsecond per byte. */
+#define SEGMENT_US ((int64_t)PACING_SEGMENT_BYTES)
+#define WINDOW_SEGMENTS (LEASE_PACING_WINDOW_BYTES / PACING_SEGMENT_BYTES)
+/* Minimum interval between scans of the points' acknowledgements. Each point adds a microsecond. */
+#define SCAN_INTERVAL_US 1000
+/* The time for which the size of an event predicts the size of the next one. */
+#define RECENT_US (5 * 1000 * 1000ll)
+
+static void drop_delivered_segments(struct lease_pacing *pacing, int64_t now_us)
+{
+    for (; pacing->first < pacing->end && pacing->delivered_us <= now_us; pacing->first++)
+        pacing->delivered_us += SEGMENT_US;
+}
+
+void lease_leader_count_paced_event(struct lease_leader *leader, uint64_t revision, size_t bytes, int64_t now_us)
+{
+    struct lease_pacing *pacing = &leader->pacing;
+    if (!leader->leading)
+        return;
+    drop_delivered_segments(pacing, now_us);
+    pacing->event_bytes = (uint32_t)bytes;
+    pacing->event_us = now_us;
+    if (pacing->first == pacing->end)
+        pacing->delivered_us = now_us + SEGMENT_US;
+    for (pacing->bytes += bytes; pacing->bytes >= PACING_SEGMENT_BYTES; pacing->bytes -= PACING_SEGMENT_BYTES) {
+        pacing->first += pacing->end - pacing->first == PACING_SEGMENTS_MAX;
+        pacing->revisions[pacing->end++ % PACING_SEGMENTS_MAX] = revision;
+    }
+}
+
+/* Returns the revision that all points have received. It ignores the points that have no lease to lose: those that are
+ * synchronizing or fenced, and those that have acknowledged nothing for a whole lease although `oldest` was due. */
+static uint64_t find_received_revision(struct lease_leader *leader, uint64_t oldest, int64_t now_us)
+{
+    struct lease_point *point;
+    uint64_t received = UINT64_MAX;
+    TAILQ_FOREACH (point, &leader->all, all) {
+        if (point->received < oldest && point->stalled_us == NEVER)
+            point->stalled_us = now_us;
+        const bool is_stalled = point->stalled_us != NEVER && now_us - point->stalled_us >= point->lease_us;
+        if (!is_stalled && !point->synchronizing && !point->fenced && point->received < received)
+            received = point->received;
+    }
+    return received;
+}
+
+uint32_t lease_leader_batch_limit(struct lease_leader *leader, int64_t now_us)
+{
+    struct lease_pacing *pacing = &leader->pacing;
+    drop_delivered_segments(pacing, now_us);
+    if (pacing->end - pacing->first >= WINDOW_SEGMENTS && (now_us >= pacing->scan_due_us || leader->points.n == 0)) {
+        const uint64_t received =
+            find_received_revision(leader, pacing->revisions[pacing->first % PACING_SEGMENTS_MAX], now_us);
+        for (; pacing->first < pacing->end && pacing->revisions[pacing->first % PACING_SEGMENTS_MAX] <= received;
+             pacing->first++)
+            pacing->delivered_us = now_us + SEGMENT_US;
+        pacing->scan_due_us = now_us + SCAN_INTERVAL_US + leader->points.n;
+    }
+    if (pacing->end - pacing->first >= WINDOW_SEGMENTS)
+        return 0;
+    /* A batch should not be much larger than the window. Its events probably have the size of the previous one. */
+    const bool is_limited = leader->points.n > 0 && pacing->event_bytes > 0 && now_us < pacing->event_us + RECENT_US;
+    return is_limited ? LEASE_PACING_WINDOW_BYTES / pacing->event_bytes + 1 : UINT32_MAX;
+}
+
+int64_t lease_pacing_due_us(const struct lease_pacing *pacing)
+{
+    return pacing->end - pacing->first >= WINDOW_SEGMENTS ? pacing->scan_due_us : INT64_MAX;
+}

@@ -1,0 +1,246 @@
+#include "tests/sim/system/availability.h"
+
+#include <stdio.h>
+
+#include "base/minmax.h"
+#include "client/lib/guard/guard_internal.h"
+#include "tests/sim/system/cluster.h"
+#include "tests/sim/system/faults.h"
+#include "tests/sim/system/history.h"
+#include "tests/sim/system/oracle.h"
+#include "tests/sim/system/points.h"
+#include "tests/sim/system/workload.h"
+
+#define SUBJECT_PREFIX "spiffe://" TRUST_DOMAIN "/workload/"
+#define BYSTANDER_SUBJECT SUBJECT_PREFIX "bystander"
+#define BATCH_SUBJECT SUBJECT_PREFIX "batch"
+#define HOUR_MS 3600000
+
+/* The operating envelope. A simulated sync takes up to 1.5 times the mean. */
+#define ROUND_TRIP_US_MAX (200 * MILLISECOND)
+#define BYTES_PER_SECOND_MIN 2000000
+#define MEAN_SYNC_US_MAX (200 * MILLISECOND)
+#define REVOCATIONS_PER_SECOND_MAX 1000
+
+/* A batch has few grants, which have long justifications. Its 10 MB occupy the slowest link for more than a lease. */
+#define BATCH_GRANTS 8000
+#define BATCH_JUSTIFICATION_BYTES 1000
+#define REQUESTERS 8u
+#define CALLS_PER_REQUESTER 100u
+
+/* The time after a fault, or after its own start, by which an enforcement point must hold a lease. */
+#define RECOVERY_US (20 * SECOND)
+
+static struct lapse_client *requesters[REQUESTERS];
+static int64_t batch_deadline_ms;
+
+bool availability_has_profile(void)
+{
+    return features_have_any(ALL_CONDITIONS);
+}
+
+bool availability_owns_subject(struct slice subject)
+{
+    return slice_starts_with(subject, slice_str(SUBJECT_PREFIX));
+}
+
+/* --- Load --- */
+
+/* Requests a grant for all resources, so that it is in the scope of every enforcement point. */
+static bool request_grant(struct lapse_client *client, struct lapse_request_args args, char id[GRANT_ID_TEXT_SIZE])
+{
+    struct lapse_mutation result;
+    struct lapse_error error;
+    args.resource = "*";
+    args.policy = LOAD_POLICY;
+    args.actions = (const char *const[]){ACTION};
+    args.n_actions = 1;
+    if (!lapse_is_ok(lapse_request(client, &args, 10000, &result, &error))) {
+        sim_trace("a request failed: %s", error.message);
+        return false;
+    }
+    CHECK(slice_to_cstr(slice_str(result.grant.id), id, GRANT_ID_TEXT_SIZE));
+    lapse_mutation_free(&result);
+    return true;
+}
+
+/* Calls `run` in `n` concurrent threads, each with one of the requesters, and waits for them. */
+static void run_requesters(void (*run)(void *client), uint32_t n)
+{
+    struct thread *threads[REQUESTERS * CALLS_PER_REQUESTER];
+    CHECK(n <= ARRAY_LEN(threads));
+    for (uint32_t i = 0; i < n; i++)
+        threads[i] = thread_spawn(run, requesters[i % REQUESTERS]);
+    while (n > 0)
+        thread_join(threads[--n]);
+}
+
+static void request_part_of_batch(void *client)
+{
+    char justification[BATCH_JUSTIFICATION_BYTES + 1] = "", id[GRANT_ID_TEXT_SIZE];
+    memset(justification, 'x', BATCH_JUSTIFICATION_BYTES);
+    const struct lapse_request_args args = {
+        .subject = BATCH_SUBJECT, .justification = justification, .deadline_ms = batch_deadline_ms};
+    for (uint32_t i = 0; i < BATCH_GRANTS / (REQUESTERS * CALLS_PER_REQUESTER); i++)
+        CHECK(request_grant(client, args, id));
+}
+
+void availability_prepare(void)
+{
+    char name[NAME_SIZE], id[GRANT_ID_TEXT_SIZE];
+    for (uint32_t i = 0; i < REQUESTERS; i++) {
+        (void)snprintf(name, sizeof name, "user:dev-load%u", i);
+        requesters[i] = cluster_connect(name, NULL);
+    }
+    const struct lapse_request_args args = {
+        .subject = BYSTANDER_SUBJECT, .justification = "unrelated work", .duration_ms = HOUR_MS};
+    CHECK(request_grant(requesters[0], args, id));
+    /* Either the batch expires during the run, or revoke_batch finds it active. */
+    batch_deadline_ms = history_time_ms() + (sim_chance(50) ? sim_between(12000, 16000) : HOUR_MS);
+    if (feature_is_enabled(WITH_LARGE_BATCH))
+        run_requesters(request_part_of_batch, REQUESTERS * CALLS_PER_REQUESTER);
+}
+
+#define REVOCATION_INTERVAL_US (SECOND * REQUESTERS * CALLS_PER_REQUESTER / REVOCATIONS_PER_SECOND_MAX)
+
+/* Requests one grant in each REVOCATION_INTERVAL_US, and revokes it or lets it expire. */
+static void revoke_steadily(void *client)
+{
+    const struct lapse_request_args args = {
+        .subject = SUBJECT_PREFIX "load", .justification = "a build", .duration_ms = 2000};
+    for (int64_t due_us = sim_now_us() + sim_between(0, REVOCATION_INTERVAL_US); due_us < world.active_until_us;
+         due_us = max_i64(due_us + REVOCATION_INTERVAL_US, sim_now_us())) {
+        char id[GRANT_ID_TEXT_SIZE];
+        struct lapse_mutation result;
+        const struct lapse_end_args revocation = {.grant_id = id, .reason = "the build has finished"};
+        thread_sleep(due_us - sim_now_us());
+        if (request_grant(client, args, id) && sim_chance(95) &&
+            lapse_is_ok(lapse_revoke(client, &revocation, 10000, &result, NULL))) {
+            oracle_count(COUNT_LOAD);
+            lapse_mutation_free(&result);
+        }
+    }
+}
+
+static bool is_permitted(const struct instance *instance, const char *subject)
+{
+    char resource[NAME_SIZE];
+    struct lapse_guard_decision decision;
+    (void)snprintf(resource, sizeof resource, "%sother", instance->area);
+    const struct lapse_guard_query query = {
+        .subject = subject, .resource = resource, .action = ACTION, .dry_run = true};
+    struct process *previous = process_enter(instance->process);
+    const bool permits = lapse_guard_check(instance->guard, &query, &decision);
+    process_leave(previous);
+    return permits;
+}
+
+static void revoke_batch(void *unused)
+{
+    const struct lapse_bulk_revoke_args args = {
+        .filter.subject = BATCH_SUBJECT, .reason = "the project has finished", .wait = LAPSE_WAIT_RECEIVED};
+    struct lapse_bulk_revoke_result result;
+    thread_sleep(sim_between(8 * SECOND, 14 * SECOND));
+    if (!lapse_is_ok(lapse_bulk_revoke(cluster_connect(OPERATOR, NULL), &args, 60000, &result, NULL)))
+        return;
+    for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
+        if (instance_has_guard(point->instance) && is_permitted(point->instance, BATCH_SUBJECT))
+            oracle_report(NO_PERMIT_AFTER_SUCCESS, "%s permits a grant of the revoked batch", point->id);
+}
+
+/* --- Conditions --- */
+
+void availability_connect_host(const struct host *host)
+{
+    if (!feature_is_enabled(WITH_DISTANT_POINTS))
+        return;
+    const int64_t delay_us = (sim_chance(30) ? ROUND_TRIP_US_MAX : sim_spread(MILLISECOND, ROUND_TRIP_US_MAX)) / 2;
+    const int64_t bytes_per_second = BYTES_PER_SECOND_MIN * (sim_chance(60) ? 1 : sim_spread(2, 64));
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        *network_route(host, cluster.nodes[i].host) = *network_route(cluster.nodes[i].host, host) =
+            (struct route){.delay_us = delay_us, .bytes_per_second = bytes_per_second};
+}
+
+/* Kills or freezes a node for as long as users are active. The checks after that require all nodes. */
+static void lose_node(void *unused)
+{
+    struct cluster_node *node = &cluster.nodes[sim_below(cluster.n_nodes)];
+    thread_sleep(sim_between(0, (world.active_until_us - sim_now_us()) / 2));
+    const bool is_killed = sim_chance(50);
+    sim_trace("%s %s", is_killed ? "kills" : "freezes", node->host->name);
+    if (is_killed)
+        cluster_kill_node(node);
+    process_set_paused(node->process, true);
+    thread_sleep(world.active_until_us - sim_now_us());
+    cluster_kill_node(node);
+    cluster_start_node(node);
+}
+
+void availability_run(void *unused)
+{
+    struct thread *threads[2], **end = threads;
+    for (uint32_t i = 0; i < cluster.n_nodes && feature_is_enabled(WITH_SLOW_SYNCS); i++)
+        cluster.nodes[i].host->sync_us = sim_chance(50) ? MEAN_SYNC_US_MAX : sim_spread(MILLISECOND, MEAN_SYNC_US_MAX);
+    if (feature_is_enabled(WITH_LOST_NODE))
+        *end++ = thread_spawn(lose_node, NULL);
+    if (feature_is_enabled(WITH_LARGE_BATCH) && batch_deadline_ms > history_time_ms() + HOUR_MS / 2)
+        *end++ = thread_spawn(revoke_batch, NULL);
+    if (feature_is_enabled(WITH_SUSTAINED_LOAD)) {
+        thread_sleep(sim_chance(50) ? 0 : 3 * SECOND); /* The load begins before or after the points are ready. */
+        run_requesters(revoke_steadily, (uint32_t)sim_spread(16, REQUESTERS * CALLS_PER_REQUESTER));
+    }
+    while (end > threads)
+        thread_join(*--end);
+}
+
+/* --- The oracle --- */
+
+static bool is_excused(const struct instance *instance)
+{
+    /* The round trip between far regions is outside the envelope. */
+    return !instance_has_guard(instance) || instance->is_stopping || feature_is_enabled(WITH_FAR_REGIONS) ||
+           history_is_frozen() ||
+           faults_occurred(ALL_FAULTS | FEATURE_BIT(WITH_RESTORE), instance->point,
+                           sim_now_us() - RECOVERY_US - instance->point->lease_ms * MILLISECOND, sim_now_us());
+}
+
+void availability_admit_bystander(struct instance *instance)
+{
+    if (!availability_has_profile() || instance->bystander != NULL || instance->point->kind == POINT_CHECKER)
+        return;
+    char resource[NAME_SIZE];
+    struct lapse_guard_decision decision;
+    (void)snprintf(resource, sizeof resource, "%sother", instance->area);
+    const struct lapse_guard_session_options options = {
+        .query = {.subject = BYSTANDER_SUBJECT, .resource = resource, .action = ACTION}, .unrecorded = true};
+    if (lapse_is_ok(lapse_guard_session_begin(instance->guard, &options, &decision, &instance->bystander, NULL)) &&
+        decision.permit)
+        oracle_count(COUNT_BYSTANDERS);
+}
+
+void availability_release_bystander(struct instance *instance, const char *reason)
+{
+    struct lapse_guard_session *session = instance->bystander;
+    if (reason != NULL && !is_excused(instance))
+        oracle_report(AVAILABLE, "%s terminates the bystander's session: %s", instance->point->id, reason);
+    instance->bystander = NULL;
+    if (session != NULL)
+        lapse_guard_session_close(session, NULL);
+}
+
+void availability_check(const struct instance *instance)
+{
+    const char *id = instance->point->id;
+    if (is_excused(instance))
+        return;
+    if (instance->lease_seen_us == 0) {
+        if (sim_now_us() - instance->started_us > RECOVERY_US)
+            oracle_report(AVAILABLE, "%s has not become ready", id);
+        else if (availability_has_profile() && history_has_lease_expiry(instance->guard->instance))
+            oracle_report(AVAILABLE, "%s was deregistered during its first synchronization", id);
+    } else if (!instance_is_deciding(instance)) {
+        oracle_report(AVAILABLE, "%s has lost its lease", id);
+    } else if (availability_has_profile() && !is_permitted(instance, BYSTANDER_SUBJECT)) {
+        oracle_report(AVAILABLE, "%s denies the bystander", id);
+    }
+}

@@ -1,0 +1,29 @@
+/* The profiles and the oracle of G11. Unlike a fault, a condition of a profile persists while the oracle checks, and
+ * never excuses a denial. Each condition is drawn from the operating envelope in docs/guarantees.md.
+ *
+ * A bystander has a grant that no command revokes, and a session at each enforcement point. */
+#ifndef LAPSE_TESTS_SIM_SYSTEM_AVAILABILITY_H
+#define LAPSE_TESTS_SIM_SYSTEM_AVAILABILITY_H
+
+#include "tests/sim/system/world.h"
+
+/* Returns whether the run has any persistent condition. Enforcement points then have the default lease. */
+bool availability_has_profile(void);
+/* Returns whether a grant of this subject belongs to the bystander or to the load. world.grants omits these grants. */
+bool availability_owns_subject(struct slice subject);
+/* Creates the bystander's grants and the large store. Call it before the enforcement points start. */
+void availability_prepare(void);
+/* Applies the run's latency and bandwidth to the links of an enforcement point's host. */
+void availability_connect_host(const struct host *host);
+/* A thread's function: maintains the run's conditions until world.active_until_us. */
+void availability_run(void *unused);
+
+/* Opens the bystander's session if it has none. Call it in the instance's process. The session's data is NULL. */
+void availability_admit_bystander(struct instance *instance);
+/* Closes that session. `reason` is the guard's reason for terminating it, or NULL if the instance is stopping. */
+void availability_release_bystander(struct instance *instance, const char *reason);
+/* Unless a recent fault excuses it, an instance must become ready without registering twice, and must then hold a lease
+ * and permit the bystander at all times. */
+void availability_check(const struct instance *instance);
+
+#endif
