@@ -280,7 +280,7 @@ class DocumentsTest(unittest.TestCase):
         reader.does("lapse audit export", "auditor")
         self.assertIn("db/prod/orders", (reader.work / "since.jsonl").read_text())
         reader.commands.append(next(documents.commands(documents.block("docs/operations/upgrade.md", "--dry-run"))))
-        self.assertIn("feature level 1", reader.does("lapse cluster upgrade"))
+        self.assertIn("feature level 2", reader.does("lapse cluster upgrade"))
         reader.is_through()
 
     def test_locks(self):

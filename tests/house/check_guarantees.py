@@ -34,8 +34,8 @@ def faults(text):
 
 found = (ROOT / PAGE).read_text(encoding="utf-8")
 wrong = list(faults(found))
-if len(re.findall(r"^## G\d", found, flags=re.M)) != 10:
-    wrong.append(f"{PAGE} must have a section for each of G1 to G10")
+if len(re.findall(r"^## G\d", found, flags=re.M)) != 11:
+    wrong.append(f"{PAGE} must have a section for each of G1 to G11")
 libraft = set(re.findall(r"`(\w+)` \|$", (ROOT / "docs/internals/libraft.md").read_text(encoding="utf-8"), flags=re.M))
 tested = set(re.findall(r"Test\(libraft, (\w+)", (ROOT / "tests/unit/raft/test_libraft.c").read_text(encoding="utf-8")))
 wrong += [
