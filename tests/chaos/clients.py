@@ -74,6 +74,13 @@ class WebAccess(Access):
     def is_open(self):
         return any(client.echoes() for client in self.clients)
 
+    def is_request_admitted(self):
+        """Opens another WebSocket and closes it immediately."""
+        if not self.attempt():
+            return False
+        self.clients.pop().socket.close()
+        return True
+
 
 class Psql(postgres.Session):
     def __init__(self, conninfo, resources):

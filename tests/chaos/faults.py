@@ -171,13 +171,19 @@ class Faults:
         weights, faults = zip(*choices)
         return random.choices(faults, weights)[0]
 
-    def inject_randomly(self, random, seconds):
-        """Injects one fault after another. Pauses and durations add up to about `seconds`, so the sequence does not
-        depend on the machine's speed."""
+    def draw_for(self, random, member):
+        """Returns a random fault that affects only this node or enforcement point."""
+        other_nodes = [node for node in self.deployment.nodes if node is not member]
+        partition = self.partition([member], other_nodes, random.choice(["both", "out", "in"]))
+        return random.choice([self.kill(member), self.stop(member), self.freeze(member), partition])
+
+    def inject_randomly(self, random, seconds, member=None):
+        """Injects one fault after another, only into `member` if it is given. Pauses and durations add up to about
+        `seconds`, so the sequence does not depend on the machine's speed."""
         while (pause_s := random.uniform(0, PAUSE_MAX_S)) < seconds:
             duration_s = random.choice(DURATIONS_S)
             time.sleep(pause_s)
-            with self.draw(random):
+            with self.draw_for(random, member) if member else self.draw(random):
                 time.sleep(duration_s)
             self.oracles.count("faults")
             seconds -= pause_s + duration_s

@@ -4,3 +4,7 @@ foreach name, how : {'campaign': ['main.py', 0], 'schedules': ['test_schedules.p
   test('chaos ' + name, python, args: [files(how[0])], suite: 'chaos', timeout: how[1], priority: 1,
     env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 endforeach
+
+# G11 assumes spare CPU, so this campaign runs alone.
+test('chaos campaign of G11', python, args: [files('main.py'), '--bystanders'], suite: ['chaos', 'long'], timeout: 0, is_parallel: false,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])

@@ -8,7 +8,7 @@ import time
 
 from harness import eventually
 
-DURABILITY, ONE_HISTORY, DEADLINE, SAFETY, WATCH = "G1", "G2", "G3", "G5", "G7"
+DURABILITY, ONE_HISTORY, DEADLINE, SAFETY, WATCH, AVAILABILITY = "G1", "G2", "G3", "G5", "G7", "G11"
 PRECISION, AUDIT, CRASH, RECOVERY, COVERAGE = "precision", "audit", "crash", "recovery", "coverage"
 
 
@@ -56,6 +56,18 @@ class Oracles:
         # removal.
         if access.point.kind != "provisioner" and access.attempt():
             self.report(DEADLINE, f"a session of {access} was admitted after its deadline")
+
+    def check_bystander(self, access):
+        """Checks G11: the session of a valid grant is still open, and an agent admits another request. Returns whether
+        both hold."""
+        self.count(f"bystander checks: {access.point.kind}")
+        if not access.is_open():
+            self.report(AVAILABILITY, f"the valid session of {access} was terminated")
+        elif access.point.kind == "agent" and not access.is_request_admitted():
+            self.report(AVAILABILITY, f"a valid request of {access} was denied")
+        else:
+            return True
+        return False
 
     def wait_closed(self, access):
         """Recovery: once a grant is over and the faults have been repaired, its sessions are closed and no new one is

@@ -78,6 +78,22 @@ class AtTheResource(Planted):
         self.plant(lambda: self.visit.expire(access))
         self.assert_reported(oracles.DEADLINE, "after its deadline")
 
+    def test_G11_a_session_of_a_bystander_that_is_terminated(self):
+        for point in deployment.points[1:]:
+            with self.subTest(point.kind):
+                access = self.visit.connect(self.visit.grant(point))
+                self.visit.revoke(access)
+                self.plant(lambda: run.oracles.check_bystander(access))
+                self.assert_reported(oracles.AVAILABILITY, "was terminated")
+
+    def test_G11_a_request_of_a_bystander_that_is_denied(self):
+        point = deployment.agents[0]
+        access = self.visit.connect(self.visit.grant(point))
+        self.visit.revoke(access)
+        with mock.patch.object(access, "is_open", return_value=True):
+            self.plant(lambda: run.oracles.check_bystander(access))
+        self.assert_reported(oracles.AVAILABILITY, "was denied")
+
     def test_an_exposure_that_is_not_resolved(self):
         point = deployment.agents[0]
         access = self.visit.connect(self.visit.grant(point))
