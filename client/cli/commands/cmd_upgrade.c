@@ -34,9 +34,7 @@ static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
 static void print_level(FILE *out, const struct lapse_upgrade *upgrade)
 {
     if (upgrade->level == upgrade->requested_level)
-        fprintf(out,
-                "The cluster is at feature level %" PRIu32
-                ", the highest that this release supports. There is nothing to do.\n",
+        fprintf(out, "The cluster is at feature level %" PRIu32 ", the highest that this release supports.\n",
                 upgrade->level);
     else if (upgrade->level > upgrade->requested_level)
         fprintf(out, "The cluster is already at feature level %" PRIu32 ", and the level cannot be lowered.\n",
