@@ -22,7 +22,8 @@ struct grant_id store_extension(const struct store *store, struct grant_id id)
  * The first call chooses the scan method (enum scan_method), and later calls keep it. When an index list is scanned,
  * the slot in the cursor gives the position immediately. If that grant has been removed, the position is found from the
  * sort key by walking from the head. A list that is too long for such a walk is not used. All slots are then scanned in
- * order, which needs no search for the position and costs little more than scanning such a long list. */
+ * order, which needs no search for the position and costs little more than scanning such a long list.
+ * store_list_scope() is an exception: it uses the list of a resource regardless of its length. */
 enum scan_method {
     SCAN_NONE = 0,
     SCAN_SLOTS = 1,
