@@ -431,9 +431,10 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
     struct store *store = apply->store;
     const struct reporter reporter = read_reporter(store, point);
     const uint64_t revision = store->revision;
-    /* A synchronizing instance has never had a lease, unless it was activated after a backup that was restored. */
+    /* A synchronizing instance has never had a lease, unless it was activated after a backup that was restored. Its
+     * process can still report that it leaves the sessions of an earlier instance open. */
     struct epoch_start start;
-    if (reporter.point.synchronizing &&
+    if (reporter.point.synchronizing && end != POINT_END_LEFT_OPEN &&
         !(store_epoch_start(store, &start) && reporter.point.revision <= start.revision))
         return;
     /* A departing point's claim that it has no open sessions is not trusted if the point or its principal is locked, or

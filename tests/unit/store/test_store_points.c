@@ -145,6 +145,16 @@ Test(store_points, G5_an_instance_resolves_no_exposure_until_it_has_received_its
     points_finish(store);
 }
 
+Test(store_points, G5_a_synchronizing_instance_that_leaves_sessions_open_has_an_exposure)
+{
+    struct store *store = fixture_store(NULL);
+    points_activate(store, 1);
+    fixture_must(store, register_synchronizing(1), T0);
+    fixture_must(store, points_end(1, POINT_END_LEFT_OPEN), T0);
+    expect_eq(points_barrier(store, points_revoke(store, 1)).outcome, OUTCOME_NOT_ENDED);
+    points_finish(store);
+}
+
 Test(store_points, synchronization_requires_the_second_feature_level)
 {
     const struct command commands[] = {fixture_register("edge-1", 1, SCOPE), register_synchronizing(1),
