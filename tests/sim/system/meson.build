@@ -46,7 +46,7 @@ foreach name, arguments : system_tests
 endforeach
 
 # A known defect (docs/guarantees.md): elections fail repeatedly on slow disks. Only a violation of G11 counts as the expected failure.
-test('expected failure: sim of G11 with slow syncs', find_program('sh'), suite: 'sim', timeout: 0,
+test('expected failure of the sim of G11 with slow syncs', find_program('sh'), suite: 'sim', timeout: 0,
      args: ['-c', '"$0" --seeds 3 --with sustained-load,slow-syncs 2>&1 | grep -m1 -A1 "^FAILED seed" | grep "G11 available"', system_sim])
 
 # Each planted defect, with the features under which the oracle catches it soon.
