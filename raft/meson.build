@@ -22,7 +22,7 @@ raft_lib = static_library('lapse-raft', peer_codecs, log_codecs,
   files(
     'consensus/consensus.c', 'consensus/consensus_check.c', 'consensus/consensus_early.c',
     'consensus/consensus_receive.c', 'consensus/consensus_silence.c', 'consensus/consensus_snapshot.c',
-    'consensus/members.c', 'consensus/tail.c'),
+    'consensus/consensus_vote.c', 'consensus/members.c', 'consensus/tail.c'),
   files(
     'replica/entry.c', 'replica/outbox.c', 'replica/replica.c', 'replica/replica_apply.c', 'replica/replica_backup.c',
     'replica/replica_batch.c', 'replica/replica_clock.c',

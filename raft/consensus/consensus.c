@@ -30,7 +30,7 @@ struct consensus *consensus_new(const struct consensus_options *options, const s
                                 void *arg)
 {
     struct consensus *core = mem_calloc(1, sizeof *core);
-    *core = (struct consensus){.options = *options, .effects = effects, .arg = arg};
+    *core = (struct consensus){.options = *options, .effects = effects, .arg = arg, .election.durable_ms = INT64_MIN};
     tail_init(&core->tail, 1);
     int rv = raft_init(&core->raft, NULL, NULL, options->node_id, "self");
     CHECK(rv == 0);
@@ -180,6 +180,8 @@ static void send_message(struct consensus *core, const struct raft_message *from
             consensus_early_skip_turn(core, from->server_id);
         if (message.type == MESSAGE_VOTE_REQUEST && message.vote_request.pre_vote)
             core->early.pre_vote_ms = (int64_t)core->raft.now;
+        if (message.type == MESSAGE_APPEND_RESULT)
+            core->responded_ms = (int64_t)core->raft.now;
     }
 }
 
@@ -209,8 +211,11 @@ int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *ev
     int rv = raft_step(&core->raft, event, update);
     if (rv == 0) {
         bool changed = false;
-        if (update->flags & (RAFT_UPDATE_CURRENT_TERM | RAFT_UPDATE_VOTED_FOR))
-            core->effects->vote(core->arg, core->raft.current_term, core->raft.voted_for);
+        const bool has_vote = update->flags & (RAFT_UPDATE_CURRENT_TERM | RAFT_UPDATE_VOTED_FOR);
+        /* A candidate's only messages are vote requests, which do not wait for its own vote (consensus_vote.c). */
+        const bool is_candidate = core->raft.state == RAFT_CANDIDATE;
+        if (has_vote && !is_candidate)
+            consensus_persist_vote(core, core->raft.current_term, core->raft.voted_for);
         if (update->flags & RAFT_UPDATE_ENTRIES) {
             for (unsigned i = 0; i < update->entries.n; i++)
                 changed = changed || update->entries.batch[i].type == RAFT_CHANGE;
@@ -220,6 +225,8 @@ int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *ev
             for (unsigned i = 0; i < update->messages.n; i++)
                 send_message(core, &update->messages.batch[i]);
         }
+        if (has_vote && is_candidate)
+            consensus_persist_vote(core, core->raft.current_term, core->raft.voted_for);
         if (core->raft.commit_index > core->commit)
             core->commit = core->raft.commit_index;
         refresh_members(core, changed);
@@ -365,7 +372,7 @@ lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_
     if (consensus_is_sole_voter(&members, core->options.node_id)) {
         state->term++;
         state->voted_for = core->options.node_id;
-        core->effects->vote(core->arg, state->term, state->voted_for);
+        consensus_persist_vote(core, state->term, state->voted_for);
     }
     return start_step(core, now_ms, state, error);
 }
@@ -394,12 +401,12 @@ static void raise_term_of_sole_voter(struct consensus *core)
         return;
     raft->current_term++;
     raft->voted_for = core->options.node_id;
-    core->effects->vote(core->arg, raft->current_term, raft->voted_for);
+    consensus_persist_vote(core, raft->current_term, raft->voted_for);
 }
 
 lapse_result consensus_tick(struct consensus *core, int64_t now_ms, struct lapse_error *error)
 {
-    if (now_ms < timeout_due_ms(core))
+    if (now_ms < timeout_due_ms(core) || consensus_defer_timeout(core, now_ms))
         return lapse_ok();
     raise_term_of_sole_voter(core);
     struct raft_event event = {.type = RAFT_TIMEOUT};

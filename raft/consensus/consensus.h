@@ -3,7 +3,7 @@
  *
  *   event --> consensus_*() --> raft_step --> effects: vote, persist, send
  *
- * The caller must carry out the effects in the order vote, persist, send. The packaged libraft 0.22.1 is built without
+ * The caller must carry out the effects in the order in which they occur. The packaged libraft 0.22.1 is built without
  * assertions. docs/internals/libraft.md lists the behavior that Lapse relies on and explains how to adopt another
  * release. The wrapper adds three things:
  * - It validates all input that libraft would only assert on, because frames come from the network.
@@ -23,7 +23,7 @@
 struct consensus;
 
 struct consensus_effects {
-    /* Persist the term and the vote before sending any later message. */
+    /* Persist the term and the vote before sending any later message, and then call consensus_vote_persisted. */
     void (*vote)(void *arg, uint64_t term, uint64_t voted_for);
     /* Persist the entries of the in-memory log from `index` to its end, replacing those on the disk. */
     void (*persist)(void *arg, uint64_t index);
@@ -98,6 +98,8 @@ lapse_result consensus_check_terms(const struct consensus *core, int64_t wall_ms
 lapse_result consensus_receive(struct consensus *core, int64_t now_ms, uint64_t from, const struct message *message,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Reports that the oldest pending write of a term and vote is durable. A candidate may thereby become the leader. */
+lapse_result consensus_vote_persisted(struct consensus *core, int64_t now_ms, struct lapse_error *error) LAPSE_MUST_USE;
 /* Reports that `n` entries from `index` on are durable. Entries that have since been replaced are recognized by their
  * terms and ignored. */
 lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_t index,

@@ -3,6 +3,7 @@
  *   consensus.c           lifecycle, steps and their effects, timeouts, submission, leadership transfer, catch-up
  *   consensus_receive.c   frames from other nodes
  *   consensus_snapshot.c  local snapshots and snapshots from the leader
+ *   consensus_vote.c      votes, and elections on slow disks
  *   consensus_early.c     elections that do not wait for the timeout
  *   consensus_silence.c   detection of a silent leader
  */
@@ -46,6 +47,20 @@ struct silence {
     int64_t until_ms; /* End of the current window, or 0 before the first frame from a leader. */
 };
 
+/* State of this node's latest vote (consensus_vote.c). */
+struct election {
+    uint64_t term, voted_for; /* The values of the latest write that this process has started, or 0. */
+    uint32_t n_writes;        /* Number of writes of a term or vote that are in progress. */
+    int64_t durable_ms;       /* Time at which the last of those writes completed, or INT64_MIN. */
+    /* On a candidate, the responses of the other voters in `term`. */
+    struct vote_response {
+        uint64_t from;
+        bool granted;
+    } responses[LIMIT_PEERS];
+    uint32_t n_responses;
+    int64_t transfer_until_ms; /* End of the grace period if a leadership transfer started `term`, or 0. */
+};
+
 struct consensus {
     struct raft raft;
     struct consensus_options options;
@@ -57,6 +72,8 @@ struct consensus {
     uint64_t commit;
     int64_t quiet_until_ms;
     uint64_t led_term, led_by; /* The latest term in which a leader sent entries, and that leader. */
+    int64_t responded_ms;      /* Time at which this node last sent an APPEND_RESULT. */
+    struct election election;
     struct early early;
     struct silence silence;
     /* The entries of the current step, in libraft's and in Lapse's representation. */
@@ -86,6 +103,17 @@ lapse_result consensus_load_metadata(const struct snapshot_meta *meta, struct ra
 /* --- consensus_receive.c --- */
 lapse_result consensus_deliver(struct consensus *core, int64_t now_ms, struct raft_message *message,
                                struct raft_update *update, const char *what, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* --- consensus_vote.c --- */
+/* Requests the write of a term and vote, unless the latest write has the same values. */
+void consensus_persist_vote(struct consensus *core, uint64_t term, uint64_t voted_for);
+/* Returns true while this node persists a term or vote, and until the election's result can have arrived. */
+bool consensus_is_casting_vote(const struct consensus *core, int64_t now_ms);
+lapse_result consensus_receive_vote(struct consensus *core, int64_t now_ms, uint64_t from,
+                                    const struct message *message, struct lapse_error *error) LAPSE_MUST_USE;
+/* Call this when libraft's timeout is due. Returns true if it has restarted the election timer, because an election is
+ * still in progress. Otherwise the caller passes the timeout to libraft. */
+bool consensus_defer_timeout(struct consensus *core, int64_t now_ms);
 
 /* --- consensus_early.c --- */
 void consensus_early_init(struct consensus *core);

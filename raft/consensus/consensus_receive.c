@@ -49,7 +49,8 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
         (message->vote_request.index == 0) != (message->vote_request.index_term == 0))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a vote request from node %llu has an impossible term",
                           (unsigned long long)from);
-    if (wins_pre_vote_tie(core, now_ms, from, message))
+    if (wins_pre_vote_tie(core, now_ms, from, message) ||
+        (message->vote_request.pre_vote && consensus_leader(core) == 0 && consensus_is_casting_vote(core, now_ms)))
         return lapse_ok();
     if (message->vote_request.pre_vote && consensus_leader(core) != 0) {
         core->early.premature.from = from;
@@ -91,33 +92,6 @@ lapse_result consensus_reconsider_pre_vote(struct consensus *core, int64_t now_m
         return lapse_ok();
     const struct message request = core->early.premature.message;
     return receive_vote_request(core, now_ms, from, &request, error);
-}
-
-static lapse_result receive_vote(struct consensus *core, int64_t now_ms, uint64_t from, const struct message *message,
-                                 struct lapse_error *error)
-{
-    /* libraft: reads the candidate's part of a union in any state, and a late pre-vote response, which carries the next
-     * term, can raise a leader's term. Only a candidate needs votes, so drop a vote in any other state. */
-    if (core->raft.state != RAFT_CANDIDATE || message->vote.term == 0)
-        return lapse_ok();
-    uint64_t term = message->vote.term, next = core->raft.current_term + 1;
-    bool pre_voting = core->raft.candidate_state.in_pre_vote;
-    if (pre_voting && message->vote.pre_vote) {
-        /* libraft: a rejected pre-vote does not carry the rejecting node's term. A node with the better log and the
-         * lower term, and one with the worse log and the higher term, would reject each other forever. Use the term
-         * from the frame's envelope (its header). */
-        if (!message->vote.granted && message->envelope.term > next)
-            term = message->envelope.term;
-        else if (term != next)
-            return lapse_ok();
-    }
-    struct raft_update update;
-    struct raft_message vote = {
-        .type = RAFT_REQUEST_VOTE_RESULT,
-        .server_id = from,
-        .request_vote_result = {
-            .version = 2, .term = term, .vote_granted = message->vote.granted, .pre_vote = message->vote.pre_vote}};
-    return consensus_deliver(core, now_ms, &vote, &update, "a vote", error);
 }
 
 static lapse_result receive_append_result(struct consensus *core, int64_t now_ms, uint64_t from,
@@ -260,6 +234,17 @@ static lapse_result append_runs(struct consensus *core, int64_t now_ms, struct a
     skip_compacted_entries(core, &append);
     uint32_t left = append.n;
     lapse_result result;
+    /* libraft: responds to entries only when they are durable, and a busy leader sends no empty heartbeats. The leader
+     * would step down whenever the syncs of a majority take an election timeout. While the disk is busy, therefore also
+     * respond as if to a heartbeat. */
+    if (left > 0 && core->raft.last_stored < tail_last(&core->tail) &&
+        now_ms - core->responded_ms >= core->options.heartbeat_ms &&
+        tail_term(&core->tail, append.index) == append.index_term) {
+        append.n = 0;
+        result = append_step(core, now_ms, &append, error);
+        if (!lapse_is_ok(result))
+            return result;
+    }
     do {
         append.n = run_length(append.entries, left);
         result = append_step(core, now_ms, &append, error);
@@ -362,7 +347,7 @@ lapse_result consensus_receive(struct consensus *core, int64_t now_ms, uint64_t 
     case MESSAGE_VOTE_REQUEST:
         return receive_vote_request(core, now_ms, from, message, error);
     case MESSAGE_VOTE:
-        return receive_vote(core, now_ms, from, message, error);
+        return consensus_receive_vote(core, now_ms, from, message, error);
     case MESSAGE_APPEND:
         return receive_append(core, now_ms, from, message, error);
     case MESSAGE_APPEND_RESULT:

@@ -86,7 +86,6 @@ struct storage_job {
     /* For use by the submitter, except for `next`, which links the jobs of a queue. */
     uint64_t tag;
     void *owner;
-    int64_t submitted_us;
     struct storage_job *next;
 };
 

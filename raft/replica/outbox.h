@@ -4,7 +4,8 @@
  *
  * A node that revealed a term or vote and then lost it in a crash could vote twice. Every new term or vote therefore
  * blocks the queue with a write barrier, which is unrelated to the barrier of a revocation. All frames that are pushed
- * afterwards, related or not, wait until that write is durable. */
+ * afterwards, related or not, wait until that write is durable. A candidate pushes its vote requests before it raises
+ * the barrier (raft/consensus/consensus_vote.c). */
 #ifndef LAPSE_RAFT_REPLICA_OUTBOX_H
 #define LAPSE_RAFT_REPLICA_OUTBOX_H
 

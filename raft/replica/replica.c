@@ -265,8 +265,8 @@ int64_t replica_next_due_us(struct replica *replica)
     return min_i64(due, replica_sending_due_us(replica));
 }
 
-/* Estimates the duration of an election: two consecutive vote writes and two round trips, plus a margin for the nodes'
- * other work. It is recomputed only after the disk latency, a round trip or the voters have changed. */
+/* Estimates the duration of an election without its disk writes, which no timeout limits: two round trips, plus a
+ * margin for the nodes' other work. It is recomputed only after a round trip or the voters have changed. */
 static void estimate_elections(struct replica *replica)
 {
     uint64_t voters[LIMIT_PEERS];
@@ -274,14 +274,12 @@ static void estimate_elections(struct replica *replica)
         return;
     replica->election_is_estimated = true;
     uint32_t n = members_voters(consensus_members(replica->core), voters);
-    int64_t disks_ms = min_i64(4 * replica->disk_us / 1000, replica->options.election_timeout_ms);
     replica->round_trip_us = 0;
     for (uint32_t i = 0; i < n; i++) {
         int64_t trip_us = replica_round_trip_us(replica, voters[i]);
         replica->round_trip_us = trip_us > replica->round_trip_us ? trip_us : replica->round_trip_us;
     }
-    consensus_set_election_length(replica->core,
-                                  (uint32_t)(ELECTION_MS + disks_ms + 2 * replica->round_trip_us / 1000));
+    consensus_set_election_length(replica->core, (uint32_t)(ELECTION_MS + 2 * replica->round_trip_us / 1000));
 }
 
 /* Stops following node `id`, if it is the leader, and answers a pre-vote request that arrived just before. */

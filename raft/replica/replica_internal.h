@@ -236,9 +236,8 @@ struct replica {
     enum replica_state state;
     uint64_t leader, term;
     uint64_t elections;
-    int64_t disk_us;       /* Decaying maximum of the latency of log writes. */
     int64_t round_trip_us; /* Round trip to the most distant voter, or 0. */
-    /* The estimated duration of an election reflects the current disk latency, round trips and voters. */
+    /* The estimated duration of an election reflects the current round trips and voters. */
     bool election_is_estimated;
     struct disk_watch disk;
     struct {

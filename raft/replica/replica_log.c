@@ -26,7 +26,6 @@ void replica_meta_free(struct snapshot_meta *meta)
 
 static void submit_job(struct replica *replica, struct storage_job *job)
 {
-    job->submitted_us = replica->now.boot_us;
     if (replica->disk.unfinished++ == 0) {
         replica->disk.stalled_us = 0;
         replica->disk.checked_us = replica->now.boot_us;
@@ -34,18 +33,11 @@ static void submit_job(struct replica *replica, struct storage_job *job)
     replica->io.storage(replica->arg, job);
 }
 
-/* Updates the disk latency estimate. A slow write raises it immediately, and it decays over the next few dozen
- * writes. */
-static void record_write_latency(struct replica *replica, const struct storage_job *job)
+static void record_completed_write(struct replica *replica)
 {
-    int64_t took_us = replica->now.boot_us - job->submitted_us;
     CHECK(replica->disk.unfinished > 0);
     replica->disk.unfinished--;
     replica->disk.stalled_us = 0;
-    replica->disk_us -= replica->disk_us / 16;
-    if (took_us > replica->disk_us)
-        replica->disk_us = took_us;
-    replica->election_is_estimated = false;
 }
 
 void replica_persist_vote(void *arg, uint64_t term, uint64_t voted_for)
@@ -85,11 +77,14 @@ void replica_log_done(struct replica *replica, struct storage_job *job)
         return;
     switch (job->type) {
     case STORAGE_VOTE:
-        record_write_latency(replica, job);
+        record_completed_write(replica);
         outbox_pass(&replica->outbox);
+        result = consensus_vote_persisted(replica->core, replica_now_ms(replica), &error);
+        if (replica_survived(replica, result, &error))
+            replica_watch(replica);
         break;
     case STORAGE_APPEND:
-        record_write_latency(replica, job);
+        record_completed_write(replica);
         result = consensus_persisted(replica->core, replica_now_ms(replica), job->index, job->entries, job->n_entries,
                                      &error);
         if (replica_survived(replica, result, &error))

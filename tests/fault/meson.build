@@ -20,6 +20,6 @@ test('fault paused machine', python, args: [files('test_paused_machine.py')], su
 # The library that simulates a hung disk must also be loaded first.
 hung_disk = shared_module('hung-disk', 'hung_disk.c', override_options: ['b_sanitize=none'], dependencies: dependency('dl'))
 test('fault hung disk', python, args: [files('test_hung_disk.py')], suite: ['fault', 'once'], timeout: 1800, priority: 1, env: fault_env,
-  depends: [lapsed, hung_disk])
+  depends: [lapsed, guard_probe, hung_disk])
 # This test uses the sandbox and the deployment of the chaos tests, and is skipped without root.
 test('fault matrix', python, args: [files('test_matrix.py')], suite: ['fault', 'once'], timeout: 1800, priority: 1, env: fault_env, depends: [lapsed, lapse_exe])

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tests a leader whose disk hangs: writes neither complete nor fail, as with a lost path to network storage or a
-failing SSD."""
+"""Tests slow disks, and a leader whose disk hangs: writes neither complete nor fail, as with a lost path to network
+storage or a failing SSD."""
 
 import os
 import pathlib
@@ -9,7 +9,8 @@ import tempfile
 import unittest
 
 from hostile import Cluster, eventually
-from harness import message
+from harness import LONG_LEASES, message
+from probe import WithProbes
 
 Cluster.timing = {}  # Use the default timing, because these tests cover elections.
 HUNG_DISK = pathlib.Path(os.environ["LAPSE_BUILD"]) / "tests/fault/libhung-disk.so"
@@ -79,6 +80,35 @@ class HungDisk(unittest.TestCase):
             old.kill()
             eventually("a new leader has committed", another_has_committed)
             self.slow.unlink()
+
+
+class SlowDisk(WithProbes):
+    def make_cluster(self):
+        switches = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-slow-disk-")))
+        self.switches = {i: switches / f"node{i}" for i in (1, 2, 3)}
+        places = [
+            ("127.0.0.1", ["env", f"LD_PRELOAD={HUNG_DISK}", f"SLOW_DISK={switch}"])
+            for switch in self.switches.values()
+        ]
+        return Cluster(places=places, settings=LONG_LEASES)
+
+    def test_G11_a_slow_follower_does_not_prevent_an_election(self):
+        probe = self.probe("edge", lease_ms=18000).wait_deciding()  # Long enough for a busy machine.
+        bystander = self.grant([probe])
+        denials = probe.slot(bystander).denials
+        for how in signal.SIGTERM, signal.SIGKILL:
+            grant, old, (fast, slow) = self.grant([probe]), self.cluster.leader(), self.cluster.followers()
+            term = fast.metric("lapse_raft_term")
+            self.switches[slow.id].touch()
+            old.kill(how)
+            _, returned_ns = self.revoke_until_ok(grant, lambda: fast)
+            probe.wait_asked(bystander, returned_ns)
+            self.assertEqual(probe.slot(bystander).denials, denials, "G11: the bystander was denied")
+            # One term suffices, but pauses of a busy machine can cause further elections.
+            self.assertLess(fast.metric("lapse_raft_term") - term, 10)
+            self.switches[slow.id].unlink()
+            old.start()
+            eventually("the old leader has returned", old.is_ready)
 
 
 if __name__ == "__main__":

@@ -38,16 +38,13 @@ system_tests = {
   'sim of G11 under load': ['--seeds', '5', '--with', 'sustained-load,distant-points'],
   'sim of G11 with large batches': ['--seeds', '4', '--with', 'large-batch,distant-points'],
   'sim of G11 with a lost node': ['--seeds', '4', '--with', 'sustained-load,lost-node'],
+  'sim of G11 with slow syncs': ['--seeds', '4', '--with', 'sustained-load,slow-syncs,lost-node'],
   'sim of G5 under load and faults': ['--seeds', '4', '--with', 'sustained-load,distant-points,node-kill,point-partition,point-pause'],
   'sim of the system is deterministic': ['--first', '6001', '--seeds', '15', '--twice'],
 }
 foreach name, arguments : system_tests
   test(name, system_sim, args: arguments, suite: 'sim', timeout: 0)
 endforeach
-
-# A known defect (docs/guarantees.md): elections fail repeatedly on slow disks. Only a violation of G11 counts as the expected failure.
-test('expected failure of the sim of G11 with slow syncs', find_program('sh'), suite: 'sim', timeout: 0,
-     args: ['-c', '"$0" --seeds 3 --with sustained-load,slow-syncs 2>&1 | grep -m1 -A1 "^FAILED seed" | grep "G11 available"', system_sim])
 
 # Each planted defect, with the features under which the oracle catches it soon.
 small_runs = [short_runs, '--without', 'five-nodes,many-derived-grants,node-kill,node-stop,node-power-loss,node-pause,quorum-loss,slow-disk']

@@ -204,6 +204,7 @@ static void drop_jobs(struct fixture_node *node)
     }
     storage_job_free(node->save);
     node->save = NULL;
+    node->n_syncing = 0;
     node->jobs_end = &node->jobs;
 }
 
@@ -270,8 +271,18 @@ static bool do_jobs(struct fixture_node *node)
         on_storage(node, node->save);
         node->save = NULL;
     }
-    while (!node->hold_disk && fixture_do_job(node))
-        any = true;
+    while (!node->hold_disk && node->jobs != NULL) {
+        if (node->n_syncing == 0) {
+            const enum storage_job_type type = node->jobs->type;
+            for (const struct storage_job *job = node->jobs; job != NULL && job->type == type; job = job->next)
+                node->n_syncing++;
+            node->synced_us = node->fixture->now_us + node->sync_us * (type == STORAGE_VOTE ? 2 : 1);
+        }
+        if (node->fixture->now_us < node->synced_us)
+            break;
+        for (; node->n_syncing > 0; node->n_syncing--)
+            any = fixture_do_job(node);
+    }
     return any;
 }
 
@@ -310,7 +321,8 @@ static void run_until_idle(struct fixture *fixture)
         }
         again = deliver_frames(fixture) || again;
         for (uint32_t i = 0; i < fixture->n; i++)
-            again = again || (fixture->nodes[i].jobs != NULL && !fixture->nodes[i].hold_disk);
+            again = again || (fixture->nodes[i].jobs != NULL && !fixture->nodes[i].hold_disk &&
+                              fixture->nodes[i].n_syncing == 0);
     }
 }
 

@@ -365,6 +365,19 @@ Test(libraft, a_wait_can_be_set_and_lasts_from_its_beginning)
     teardown();
 }
 
+Test(libraft, a_candidate_can_be_returned_to_the_pre_vote)
+{
+    start_core(3, 2);
+    expect(time_out() == 0 && raft.state == RAFT_CANDIDATE && raft.current_term == 2);
+    raft_set_pre_vote(&raft, true);
+    expect(time_out() == 0 && raft.current_term == 3, "libraft alone starts a new term without a pre-vote");
+    raft.candidate_state.in_pre_vote = true;
+    raft.candidate_state.disrupt_leader = false;
+    expect(time_out() == 0 && raft.current_term == 3);
+    expect(update.messages.batch[0].request_vote.pre_vote && !update.messages.batch[0].request_vote.disrupt_leader);
+    teardown();
+}
+
 Test(libraft, timeout_bounds_can_be_set_without_affecting_the_running_timer)
 {
     start_core(3, 2);

@@ -90,24 +90,10 @@ Test(replica_early, the_node_with_the_longer_log_wins_although_it_campaigns_seco
     fixture_free(fixture);
 }
 
-/* Lets one write take 40 ms at all nodes, after which they estimate that an election takes more than 100 ms. */
-static void slow_down_one_write(struct fixture *fixture)
-{
-    struct fixture_write write;
-    for (uint32_t i = 0; i < fixture->n; i++)
-        fixture->nodes[i].hold_disk = true;
-    fixture_write(fixture_leader(fixture), &write, 1, 1, 10000);
-    fixture_run(fixture, 40);
-    for (uint32_t i = 0; i < fixture->n; i++)
-        fixture->nodes[i].hold_disk = false;
-    fixture_run(fixture, 1100);
-}
-
 Test(replica_early, a_follower_that_detects_the_failure_late_does_not_delay_the_election)
 {
     for (int first_is_behind = 0; first_is_behind <= 1; first_is_behind++) {
         struct fixture *fixture = three();
-        slow_down_one_write(fixture);
         struct fixture_node *old = fixture_leader(fixture);
         struct fixture_node *a = fixture_follower(fixture), *b = another_follower(fixture, a);
         struct fixture_node *first = a->id < b->id ? a : b, *second = a->id < b->id ? b : a;
