@@ -23,10 +23,12 @@
 
 #include "base/check.h"
 #include "base/fatal.h"
-#include "base/log.h"
+#include "base/log_queue.h"
 
 /* Time limit for the report. It is short, because the other threads continue to serve requests. */
 #define REPORT_TIMEOUT_S 1
+/* The part of that time in which the log's writer thread can write the lines that preceded the crash. */
+#define LOG_TIMEOUT_MS 200
 /* Delay of SIGKILL, for a write that other signals cannot interrupt, such as one to a hung file system. */
 #define KILL_TIMEOUT_S 5
 /* Size of the stack on which the handler runs, so that it can report a stack overflow. */
@@ -139,6 +141,7 @@ static void on_fatal_signal(int number, siginfo_t *info, void *context)
     while (!is_first) /* Another thread is printing its report. */
         (void)pause();
     has_kill_timer = start_timer(&kill_timer, SIGKILL, KILL_TIMEOUT_S);
+    log_queue_wait(LOG_TIMEOUT_MS);
     print_report(info, context);
     terminate_process();
 }

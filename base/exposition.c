@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/log_queue.h"
 
 struct exposition exposition_begin(struct buf *out)
 {
@@ -151,6 +152,8 @@ void exposition_process(struct exposition *page, const char *version)
     struct timespec used;
     exposition_metric(page, "lapse_build_info", "gauge", "Always 1; the label contains the version");
     WRITE(page, "lapse_build_info{version=\"%s\"} 1\n", version);
+    exposition_number(page, "lapse_log_lines_dropped_total", "counter",
+                      "Log lines that were dropped because the log's reader was too slow", (double)log_queue_dropped());
     if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used) == 0)
         exposition_number(page, "process_cpu_seconds_total", "counter", "Total user and system CPU time in seconds",
                           (double)used.tv_sec + (double)used.tv_nsec / 1e9);

@@ -30,8 +30,8 @@ void exposition_histogram(struct exposition *page, const char *name, const char 
 /* Writes a metric with one sample. */
 void exposition_number(struct exposition *page, const char *name, const char *type, const char *help, double value);
 
-/* Writes the metrics that all programs export: lapse_build_info, and process_* with the names that the Prometheus
- * client libraries use. */
+/* Writes the metrics that all programs export: lapse_build_info, lapse_log_lines_dropped_total, and process_* with the
+ * names that the Prometheus client libraries use. */
 void exposition_process(struct exposition *page, const char *version);
 
 #endif

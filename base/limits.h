@@ -49,8 +49,8 @@
 #define LIMIT_STEP_PATTERNS 512
 /* Maximum length of the request_id (idempotency key) that a caller sends. */
 #define LIMIT_REQUEST_ID 64
-/* Size of the queue for per-call log lines, which holds one second of lines at 4,000 calls per second. Lines that do
- * not fit are dropped. */
+/* Size of the queue for log lines, which holds about one second of a node's lines at 4,000 calls per second. Lines that
+ * do not fit are dropped. */
 #define LIMIT_LOG_QUEUE_BYTES (1024u * 1024)
 /* Maximum duration of a grant. */
 #define LIMIT_DURATION_MS_MAX (30LL * 24 * 3600 * 1000)

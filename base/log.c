@@ -1,6 +1,8 @@
 #include "base/log.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/log_queue.h"
 #include "base/text.h"
 
 static struct {
@@ -196,14 +199,21 @@ size_t log_format_line(enum log_level level, const char *message, const struct l
 
 void log_write_lines(const char *lines, size_t len)
 {
-    ssize_t written = 1;
-    /* Write errors are ignored, because there is nowhere to report them. */
-    for (; len > 0 && written > 0; lines += written, len -= (size_t)written)
-        written = write(config.fd, lines, len);
+    while (len > 0) {
+        ssize_t written = write(config.fd, lines, len);
+        if (written > 0) {
+            lines += written;
+            len -= (size_t)written;
+        } else if (written < 0 && errno == EAGAIN) { /* Another process may have made a shared pipe non-blocking. */
+            (void)poll(&(struct pollfd){.fd = config.fd, .events = POLLOUT}, 1, -1);
+        } else {
+            return; /* Other errors are ignored, because there is nowhere to report them. */
+        }
+    }
 }
 
 void log_write(enum log_level level, const char *message, const struct log_field *fields)
 {
     char line[LOG_LINE_MAX];
-    log_write_lines(line, log_format_line(level, message, fields, line));
+    log_queue_put(level, line, log_format_line(level, message, fields, line));
 }

@@ -8,8 +8,8 @@
  * In the journal, a line begins with its priority ("<4>", sd-daemon(3)), so that `journalctl -p warning` works. Text
  * lines omit the time there, because the journal records it.
  *
- * Values are escaped, so that external input cannot forge a line. Any thread may log, and each line is written with one
- * write(2). Only programs log. Libraries return errors instead. */
+ * Values are escaped, so that external input cannot forge a line. Any thread may log. Logging never blocks once the
+ * program has started the queue (log_queue.h). Only programs log. Libraries return errors instead. */
 #ifndef LAPSE_BASE_LOG_H
 #define LAPSE_BASE_LOG_H
 

@@ -4,8 +4,10 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/exposition.h"
 #include "base/limits.h"
+#include "base/liveness.h"
 #include "net/http1/http1_server.h"
 #include "net/listen.h"
 #include "node/limits.h"
@@ -42,7 +44,9 @@ static void serve_metrics(struct answer *answer)
 
 static void serve_health(struct answer *answer)
 {
-    set_text_response(answer, MHD_HTTP_OK, "ok");
+    char line[LIVENESS_LINE_SIZE];
+    bool is_healthy = liveness_check(clock_boot_ms(), line);
+    set_text_response(answer, is_healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
 }
 
 static void serve_readiness(struct answer *answer)

@@ -1,7 +1,7 @@
 /* The HTTP/1.1 port for monitoring. It serves GET and HEAD of these paths:
  *
  *   /metrics   Prometheus text format 0.0.4
- *   /healthz   200 while the process runs
+ *   /healthz   200 while the event loops make progress (base/liveness.h), otherwise 503 with the stalled loop
  *   /readyz    200 while the node serves linearizable calls (METRIC_READY), otherwise 503 with the reason
  *
  * It uses libmicrohttpd on its own thread. There is no encryption or authentication, because nothing secret is served

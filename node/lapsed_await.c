@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/log_queue.h"
 #include "raft/log/log.h"
 
 #define POLL_INTERVAL_NS 200000000
@@ -47,6 +48,7 @@ bool lapsed_await_data(const struct config *config)
     sigaddset(&signals, SIGHUP);
     CHECK(sigprocmask(SIG_BLOCK, &signals, &previous) == 0);
     log_setup(config->log_level, config->log_format, STDERR_FILENO);
+    log_queue_start();
     log_warn("the data directory is empty; waiting for lapsed init (new cluster) or lapsed join (replacement node)",
              LOG_STR("data_dir", config->data_dir));
     while (!is_stopped && (lapsed_has_no_data(config->data_dir) || is_locked(config->data_dir))) {

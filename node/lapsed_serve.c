@@ -129,6 +129,7 @@ int lapsed_serve(const struct lapsed_service *service)
     if (!lapse_is_ok(notify_check_support(&error)))
         return lapsed_fail(&error);
     log_setup(service->config->log_level, service->config->log_format, 2);
+    log_queue_start();
     /* Disable core dumps, because memory holds private keys and grants. Make new files private to this user. */
     const struct rlimit none = {0, 0};
     (void)umask(077);
@@ -141,16 +142,17 @@ int lapsed_serve(const struct lapsed_service *service)
     if (!lapse_is_ok(resolver_use_directory(config.data_dir, log_dns_cache_error, &error)))
         log_warn("ignoring the DNS cache", LOG_STR("error", error.message));
     signals_start();
-    log_queue_start();
     lapse_result result = node_start(&config, &node, &error);
     /* A failed start is not cleaned up and its threads may still run, so skip the exit handlers. */
-    if (!lapse_is_ok(result))
-        _exit(report_end(result, &error));
+    if (!lapse_is_ok(result)) {
+        int code = report_end(result, &error);
+        log_queue_flush();
+        _exit(code);
+    }
     struct running running = {service, node};
     signals_attach(node, reload_node, &running);
     result = serve_until_stopped(service, node, &error);
     signals_end();
     node_free(node);
-    log_queue_end();
     return report_end(result, &error);
 }

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/log_queue.h"
 #include "client/lib/program/supervisor.h"
 #include "client/lib/program/program.h"
 
@@ -110,6 +111,7 @@ int run_program(struct access *access, char *const *argv)
     (void)snprintf(grant, sizeof grant, "LAPSE_GRANT=%s", access->grant_id);
     if (!lapse_is_ok(program_start(argv, (const char *[]){grant, NULL}, &run.program, &error)))
         return cli_fail(&error);
+    log_queue_start(); /* A blocked warning must not prevent the termination of the program. */
     int exit_code = wait_for_program(&run);
     /* The program may have failed because access has ended, which a proxy detects first. */
     if (exit_code != 0 && run.kill_us == 0)

@@ -8,7 +8,7 @@
 #include <uv.h>
 
 #include "base/check.h"
-#include "base/log.h"
+#include "base/log_queue.h"
 #include "base/notify.h"
 #include "client/console/internal.h"
 #include "client/cli/login/browser.h"
@@ -246,6 +246,7 @@ lapse_result console_run(const struct console_options *options, struct lapse_err
                    : lapse_fail(error, taken.code, "%.200s; use --listen 127.0.0.1:0 to select a free port",
                                 taken.message);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    log_queue_start();
     feeds_init(&console.feeds);
     start_main_loop(&main_loop, &console);
     result = start_console(&console, fd, error);

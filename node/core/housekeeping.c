@@ -1,6 +1,7 @@
 /* The core's periodic work: gauges, readiness, disk space, memory, the watchdog, and the promotion of new nodes. */
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/liveness.h"
 #include "base/notify.h"
 #include "node/core/core_audit.h"
 #include "node/core/core_barrier.h"
@@ -176,6 +177,7 @@ static void on_housekeeping(uv_timer_t *timer)
 {
     struct core *core = timer->data;
     int64_t now_us = clock_boot_us();
+    liveness_record("core", now_us / 1000);
     if (core->watchdog_us != 0 && now_us - core->watchdog_fed_us >= core->watchdog_us) {
         core->watchdog_fed_us = now_us;
         notify_watchdog();

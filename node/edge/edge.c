@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/liveness.h"
 #include "base/log_queue.h"
 #include "base/random.h"
 #include "net/grpc/limits.h"
@@ -305,7 +306,9 @@ static void on_ring_wake(struct async_notify *notify)
 static void on_tick(uv_timer_t *timer)
 {
     struct edge *edge = timer->data;
-    subscription_scheduler_tick(&edge->scheduler, clock_boot_ms());
+    int64_t now_ms = clock_boot_ms();
+    liveness_record("edge", now_ms);
+    subscription_scheduler_tick(&edge->scheduler, now_ms);
     edge_slots_recheck(edge);
     standby_tick(edge);
     close_logins_of_removed_signers(edge);
@@ -494,7 +497,7 @@ static void write_line(enum log_level level, const struct core_call *call, const
     if (left_out > 0)
         fields[n++] = LOG_U64("left_out", left_out);
     fields[n] = LOG_END;
-    log_queue_write(level, message, fields);
+    log_write_batched(level, message, fields);
 }
 
 void edge_log_call(const struct core_call *call, const struct lapse_error *error)

@@ -11,19 +11,20 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "base/log.h"
+#include "base/log_queue.h"
 #include "base/thread.h"
 
 void forced_exit(const char *why)
 {
     log_error("forcing the process to exit; acknowledged writes are not lost", LOG_STR("cause", why));
     /* The kernel keeps a process and its sockets until its last thread has left the kernel. Shut the sockets down, so
-     * that clients and other nodes do not wait for responses. */
+     * that clients and other nodes do not wait for responses. The standard streams may be a socket to the journal. */
     DIR *open = opendir("/proc/self/fd");
     const struct dirent *entry;
     while (open != NULL && (entry = readdir(open)) != NULL)
-        if (entry->d_name[0] != '.')
+        if (atoi(entry->d_name) > STDERR_FILENO)
             (void)shutdown(atoi(entry->d_name), SHUT_RDWR);
+    log_queue_flush();
     _exit(EX_IOERR);
 }
 

@@ -7,7 +7,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports
+from harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, read_log
 
 
 class Answer:
@@ -49,7 +49,7 @@ class Console:
         return self.process.wait(WAIT_TIMEOUT_S)
 
     def log(self):
-        return self.log_path.read_text()
+        return read_log(self.log_path, self.process)
 
     @property
     def file(self):

@@ -142,6 +142,22 @@ def eventually(what, attempt, pause_s=0.02):
         time.sleep(max(pause_s, time.monotonic() - begun, min((begun - first) / 10, 10 * pause_s)))
 
 
+def read_log(path, process):
+    """Returns the log in `path`, or "" if there is none. A program writes its log on a separate thread, so this
+    function first waits until that thread of `process`, which may be None, has nothing more to do."""
+
+    def is_writing():
+        for stat in glob.glob(f"/proc/{process.pid}/task/*/stat"):
+            with contextlib.suppress(OSError):
+                if pathlib.Path(stat).read_text().split()[1:3] in (["(log)", "R"], ["(log)", "D"]):
+                    return True
+        return False
+
+    if process is not None:
+        eventually("the log is written", lambda: not is_writing(), pause_s=0.001)
+    return path.read_text() if path.exists() else ""
+
+
 def assert_conventional(test, page):
     """Asserts that the metrics follow the naming conventions of Prometheus. Call it last, because it skips the test if
     promtool is missing."""
@@ -272,7 +288,7 @@ class Node:
         return self.cluster.dir / f"node{self.id}.log"
 
     def log(self):
-        return self.log_path.read_text() if self.log_path.exists() else ""
+        return read_log(self.log_path, self.process)
 
     def start(self):
         assert self.process is None

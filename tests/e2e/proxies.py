@@ -43,7 +43,7 @@ class Process:
         return code
 
     def log(self):
-        return self.log_path.read_text() if self.log_path.exists() else ""
+        return harness.read_log(self.log_path, self.process)
 
 
 class Application(http.server.ThreadingHTTPServer):

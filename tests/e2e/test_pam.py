@@ -152,7 +152,7 @@ state = {self.state}
         assert sig != signal.SIGTERM or code == 0, f"the agent exited {code}:\n{self.log()[-4000:]}"
 
     def log(self):
-        return self.log_path.read_text() if self.log_path.exists() else ""
+        return harness.read_log(self.log_path, self.process)
 
     def send(self, text):
         """Sends one datagram to the agent and returns the response."""

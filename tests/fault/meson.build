@@ -11,6 +11,7 @@ foreach name, how : {'floods': ['fault', 2], 'nodes': ['fault', 2], 'partition_p
 endforeach
 
 test('fault stolen certificates', python, args: [files('test_stolen_certificates.py')], suite: 'fault', timeout: 600, env: fault_env, depends: [lapsed, lapse_exe])
+test('fault stalled programs', python, args: [files('test_stalled_programs.py')], suite: ['fault', 'once'], timeout: 900, env: fault_env, depends: [lapsed, lapse_exe])
 test('fault distances', python, args: [files('test_distances.py')], suite: ['fault', 'once'], timeout: 600, env: fault_env, depends: [lapsed, lapse_exe, guard_probe])
 # This test needs mount and network namespaces, and is skipped without them.
 test('fault dns', python, args: [files('test_dns.py')], suite: ['fault', 'once'], timeout: 1800, env: fault_env, depends: [lapsed, lapse_exe])

@@ -14,7 +14,7 @@ LOGGED = [
     re.compile(call + TEXT)
     for call in (
         r"\blog_(?:warn|error)\(\s*",
-        r"\blog_access\(LOG_(?:WARN|ERROR),\s*",
+        r"\blog_(?:access|format_line)\(LOG_(?:WARN|ERROR),\s*",
         r"\bpam_syslog\(\w+, LOG_WARNING,\s*",
         # These functions and tables pass their strings to the log.
         r"\bpoint_complain\(\w+,\s*",

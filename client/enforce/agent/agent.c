@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/log_queue.h"
 #include "client/enforce/agent/http/ext_authz.h"
 #include "client/enforce/agent/http/http.h"
 #include "client/enforce/agent/limits.h"
@@ -327,13 +328,17 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     /* Fork before any thread starts and before any external input is read. Without the capability the agent still runs,
      * and registers as a point that does not terminate sessions. */
     const struct closer_ports *ports = &agent.config->ports;
-    if (ports->n > 0 && !lapse_is_ok(closer_start(ports, &agent.closer, error)))
+    struct lapse_error closer_error;
+    const bool has_closer_failed = ports->n > 0 && !lapse_is_ok(closer_start(ports, &agent.closer, &closer_error));
+    /* Capabilities belong to a thread, so drop this one before the log's thread can inherit it. */
+    lapse_result result = closer_drop_capability(error);
+    log_queue_start();
+    if (has_closer_failed)
         log_warn("the agent cannot close client connections when a grant is revoked or expires",
-                 LOG_STR("reason", error->message));
+                 LOG_STR("reason", closer_error.message));
     if (ports->n > 0 && config->proxy.headers.uri[0] != '\0' && config->proxy.headers.connection[0] == '\0')
         log_warn("connections.ports is set without http.connection-header, so the agent cannot close the proxy's "
                  "connections");
-    lapse_result result = closer_drop_capability(error);
     if (lapse_is_ok(result))
         result = start_point(&agent, accept_new_history, error);
     if (!lapse_is_ok(result)) {

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/exposition.h"
+#include "base/liveness.h"
 #include "base/log.h"
 #include "client/limits.h"
 #include "net/listen.h"
@@ -16,7 +18,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
 {
     struct metrics_port *port = arg;
     struct buf page;
-    char line[METRICS_READINESS_SIZE] = "ok";
+    char line[METRICS_READINESS_SIZE] = "";
     unsigned status = MHD_HTTP_OK;
     (void)version, (void)upload, (void)upload_size;
     if (*state == NULL) {
@@ -36,7 +38,9 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         }
     } else if (strcmp(url, "/readyz") == 0) {
         status = port->is_ready(port->arg, line) ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
-    } else if (strcmp(url, "/healthz") != 0) {
+    } else if (strcmp(url, "/healthz") == 0) {
+        status = liveness_check(clock_boot_ms(), line) ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+    } else {
         status = MHD_HTTP_NOT_FOUND;
         strcpy(line, "not found; the available paths are /metrics, /healthz and /readyz");
     }

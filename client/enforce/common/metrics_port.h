@@ -1,6 +1,8 @@
 /* Serves a program's metrics to Prometheus over HTTP/1.1, on a separate thread.
  *
- *   GET /metrics   GET /healthz   GET /readyz, which returns 503 unless the program is ready
+ *   GET /metrics
+ *   GET /healthz   503 if an event loop is stalled (base/liveness.h)
+ *   GET /readyz    503 unless the program is ready
  */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_METRICS_PORT_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_METRICS_PORT_H

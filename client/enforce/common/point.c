@@ -6,8 +6,10 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/liveness.h"
 #include "base/log_queue.h"
 #include "base/notify.h"
+#include "client/lib/guard/guard_internal.h"
 #include "net/resolver.h"
 
 /* Buffer limit for the names of all settings and databases. */
@@ -37,9 +39,9 @@ static void on_grant(void *arg, const struct lapse_grant *grant)
 {
     const struct point *point = arg;
     if (lapse_grant_state_is_terminal(grant->state) && grant->activated_ms != 0)
-        log_queue_info("grant ended", LOG_STR("grant", grant->id), LOG_STR("subject", grant->subject),
-                       LOG_STR("resource", grant->resource), LOG_STR("state", lapse_grant_state_name(grant->state)),
-                       LOG_U64("revision", grant->ended_revision));
+        log_info_batched("grant ended", LOG_STR("grant", grant->id), LOG_STR("subject", grant->subject),
+                         LOG_STR("resource", grant->resource), LOG_STR("state", lapse_grant_state_name(grant->state)),
+                         LOG_U64("revision", grant->ended_revision));
     if (point->callbacks.guard.on_grant != NULL)
         point->callbacks.guard.on_grant(arg, grant);
 }
@@ -54,6 +56,12 @@ static void on_history(void *arg, const struct lapse_guard_history *history)
 {
     const struct point *point = arg;
     history_file_save_known(point->history, history);
+}
+
+static void record_guard_progress(struct client_turn *turn)
+{
+    (void)turn;
+    liveness_record("guard", clock_boot_ms());
 }
 
 static const char *path_or_null(const char *path)
@@ -151,6 +159,13 @@ static void load_dns_cache(const char *directory)
         log_warn("ignoring the DNS cache", LOG_STR("error", error.message));
 }
 
+/* Records the progress of the main loop, and makes the guard's loop record its own. */
+static void record_progress(struct point *point)
+{
+    liveness_record("main", clock_boot_ms());
+    client_thread_schedule(point->guard->client->thread, &point->guard_progress);
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct point *point = timer->data;
@@ -160,6 +175,7 @@ static void on_timer(uv_timer_t *timer)
         log_warn("detected that this machine and its clock were paused", LOG_I64("ms", paused_ms));
     /* Notify systemd's watchdog, which must detect a hung process, because a hung process terminates no sessions. */
     notify_watchdog();
+    record_progress(point);
     lapse_guard_get_status(point->guard, &status);
     if (status.state == LAPSE_GUARD_STARTING && status.message[0] != '\0' &&
         clock_boot_ms() >= point->starting_log_ms) {
@@ -180,8 +196,8 @@ lapse_result point_begin(struct point *point, const struct point_options *option
     static const int signals[] = {SIGTERM, SIGINT, SIGHUP};
     const struct point_config *config = options->config;
     const struct tls_files files = {.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
-    *point = (struct point){.config = config, .callbacks = options->callbacks};
-    log_queue_start();
+    *point =
+        (struct point){.config = config, .callbacks = options->callbacks, .guard_progress.run = record_guard_progress};
     CHECK(uv_loop_init(&point->loop) == 0);
     /* Handle signals first, so that a point that is stopped during startup also deregisters. */
     for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
@@ -203,8 +219,10 @@ lapse_result point_begin(struct point *point, const struct point_options *option
     }
     if (lapse_is_ok(result))
         result = open_guard(point, options->guard, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
+        record_progress(point);
         result = point_metrics_start(point, error);
+    }
     if (!lapse_is_ok(result))
         point_end(point);
     return result;

@@ -11,6 +11,7 @@
 
 #include <uv.h>
 
+#include "client/lib/client_thread.h"
 #include "client/lib/include/lapse_guard.h"
 #include "client/enforce/common/catalog.h"
 #include "client/enforce/common/config.h"
@@ -65,11 +66,13 @@ struct point {
     uv_loop_t loop;
     uv_signal_t signals[3];
     uv_timer_t timer;
-    int64_t starting_log_ms; /* Boot time at which to log why the guard is still starting. */
+    struct client_turn guard_progress; /* Runs on the guard's thread after each tick, for /healthz. */
+    int64_t starting_log_ms;           /* Boot time at which to log why the guard is still starting. */
     bool is_fenced; /* The guard is fenced (its ID was taken over or locked) and denies all access permanently. */
 };
 
-/* Starts the point. This starts threads, so the program must fork beforehand. Do not call point_end after a failure. */
+/* Starts the point. This starts threads, so the program must fork and call log_queue_start beforehand. Do not call
+ * point_end after a failure. */
 lapse_result point_begin(struct point *point, const struct point_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
 /* Runs the loop until a callback calls uv_stop. Returns FAILED_PRECONDITION if `is_fenced` is set. */

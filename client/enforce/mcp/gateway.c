@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/log_queue.h"
 #include "client/enforce/mcp/advisory.h"
 #include "client/enforce/mcp/http_front.h"
 #include "client/enforce/mcp/http_server.h"
@@ -295,6 +296,7 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
     struct gateway gateway = {.source = source, .config = config};
     struct rlimit files;
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
+    log_queue_start();
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0007);
     if (source->command != NULL) /* The server may run as the same user, and must not modify the gateway's memory. */

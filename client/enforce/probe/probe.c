@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/log_queue.h"
 #include "base/notify.h"
 #include "client/enforce/common/metrics_port.h"
 #include "client/enforce/common/point.h"
@@ -314,6 +315,7 @@ lapse_result probe_run(const struct probe_config *config, struct lapse_error *er
 {
     sigset_t signals;
     log_setup(config->cluster.log_level, config->cluster.log_format, STDERR_FILENO);
+    log_queue_start();
     CHECK(sigemptyset(&signals) == 0 && sigaddset(&signals, SIGTERM) == 0 && sigaddset(&signals, SIGINT) == 0);
     CHECK(pthread_sigmask(SIG_BLOCK, &signals, NULL) == 0);
     struct prober *prober = prober_new(config);

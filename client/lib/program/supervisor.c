@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/log_queue.h"
 #include "client/lib/program/program.h"
 
 #define WAKE SIGUSR1
@@ -93,6 +94,7 @@ int supervisor_run(const struct supervisor_job *job, const void *arg)
     init_supervisor(front);
     int code = job->work(shared);
     fflush(NULL);
+    log_queue_flush();
     _exit(code);
 }
 

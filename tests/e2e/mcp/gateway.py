@@ -14,7 +14,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports  # noqa: E402
+from harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, read_log  # noqa: E402
 
 NEW = "2026-07-28"
 META = {
@@ -77,7 +77,7 @@ class Gateway:
             return self.metric("lapse_guard_ready")
 
     def log(self):
-        return self.log_path.read_text()
+        return read_log(self.log_path, self.process)
 
     def metrics(self):
         with urllib.request.urlopen(f"http://127.0.0.1:{self.metrics_port}/metrics", timeout=WAIT_TIMEOUT_S) as page:

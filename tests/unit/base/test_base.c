@@ -1,4 +1,5 @@
 /* Bytes, the wire format, log lines, results, SPIFFE IDs, and stream pairs. */
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +11,8 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/fair_queue.h"
+#include "base/limits.h"
+#include "base/liveness.h"
 #include "base/log_queue.h"
 #include "base/text.h"
 #include "base/random.h"
@@ -297,7 +300,7 @@ Test(log, redirected_service_output_has_timestamps)
 static void *log_a_hundred(void *arg)
 {
     for (uint64_t i = 0; i < 100; i++)
-        log_queue_write(LOG_INFO, arg, (const struct log_field[]){LOG_U64("i", i), LOG_END});
+        log_write_batched(LOG_INFO, arg, (const struct log_field[]){LOG_U64("i", i), LOG_END});
     return NULL;
 }
 
@@ -312,10 +315,82 @@ Test(log, queued_lines_are_all_written_intact)
         expect_eq(pthread_create(&threads[i], NULL, log_a_hundred, i == 0 ? "call" : "other call"), 0);
     for (size_t i = 0; i < ARRAY_LEN(threads); i++)
         expect_eq(pthread_join(threads[i], NULL), 0);
-    log_queue_end();
+    log_queue_wait(UINT32_MAX);
     for (const char *line = read_log(ends); *line != '\0'; line = strchr(line, '\n') + 1)
         n += strstr(line, "call i=") != NULL && strchr(line, '\n') != NULL;
     expect_eq(n, 200);
+}
+
+/* Reads `fd` until `last` has arrived, and returns all text. The caller frees it. */
+static char *read_until(int fd, const char *last)
+{
+    const size_t size = 4 * LIMIT_LOG_QUEUE_BYTES;
+    char *text = mem_calloc(1, size);
+    for (size_t len = 0; strstr(text, last) == NULL;) {
+        ssize_t n = read(fd, text + len, size - 1 - len);
+        expect_gt(n, 0);
+        len += (size_t)n;
+    }
+    return text;
+}
+
+Test(log, G8_a_stalled_reader_blocks_no_caller_and_loses_only_counted_lines)
+{
+    static char padding[1000];
+    const uint64_t n_logged = 3 * LIMIT_LOG_QUEUE_BYTES / sizeof padding;
+    uint64_t n_read = 0, n_reported = 0;
+    int ends[2];
+    memset(padding, 'x', sizeof padding - 1);
+    expect_eq(pipe(ends), 0);
+    expect_eq(fcntl(ends[1], F_SETFL, O_NONBLOCK), 0); /* A full non-blocking pipe must not lose lines either. */
+    log_setup(LOG_INFO, LOG_TEXT, ends[1]);
+    log_queue_start();
+    for (uint64_t i = 0; i < n_logged; i++)
+        log_info("call", LOG_STR("padding", padding));
+    const uint64_t n_dropped = log_queue_dropped();
+    expect_gt(n_dropped, 0);
+    log_error("reserved", LOG_STR("padding", padding));
+    fprintf(stderr, "from a library\n");
+    log_queue_wait(1);
+
+    char *text = read_until(ends[0], "from a library\n");
+    expect_not_null(strstr(text, "ERROR reserved"));
+    log_warn("last");
+    char *rest = read_until(ends[0], "last\n");
+    for (size_t i = 0; i < 2; i++)
+        for (char *next = NULL, *line = strtok_r(i == 0 ? text : rest, "\n", &next); line != NULL;
+             line = strtok_r(NULL, "\n", &next)) {
+            n_read += strstr(line, "INFO  call") != NULL && strstr(line, padding) != NULL;
+            if (strstr(line, "lines were dropped") != NULL)
+                n_reported += strtoull(strchr(line, '=') + 1, NULL, 10);
+        }
+    expect_eq(n_read + n_dropped, n_logged);
+    expect_eq(n_reported, n_dropped);
+    free(text);
+    free(rest);
+}
+
+static void *record_one_iteration(void *arg)
+{
+    liveness_record("edge", *(const int64_t *)arg);
+    return NULL;
+}
+
+Test(liveness, one_stalled_loop_fails_the_check_until_it_runs_again)
+{
+    char line[LIVENESS_LINE_SIZE];
+    pthread_t thread;
+    expect(liveness_check(1000, line));
+    liveness_record("core", 1000);
+    expect_eq(pthread_create(&thread, NULL, record_one_iteration, &(int64_t){5000}), 0);
+    expect_eq(pthread_join(thread, NULL), 0);
+    expect(liveness_check(1000 + LIVENESS_TIMEOUT_MS - 1, line));
+    expect_not(liveness_check(1000 + LIVENESS_TIMEOUT_MS, line));
+    expect_not_null(strstr(line, "the core event loop"), "%s", line);
+    liveness_record("core", 1000 + LIVENESS_TIMEOUT_MS);
+    expect(liveness_check(1000 + LIVENESS_TIMEOUT_MS, line));
+    expect_not(liveness_check(5000 + LIVENESS_TIMEOUT_MS, line));
+    expect_not_null(strstr(line, "the edge event loop"), "%s", line);
 }
 
 /* ---- SPIFFE IDs ---- */

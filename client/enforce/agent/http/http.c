@@ -10,6 +10,8 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/clock.h"
+#include "base/liveness.h"
 #include "client/enforce/agent/http/http_answer.h"
 #include "client/enforce/agent/http/program_events.h"
 #include "client/enforce/agent/limits.h"
@@ -174,6 +176,13 @@ static enum MHD_Result serve_body(struct exchange *exchange)
 
 /* ---- Routes */
 
+static enum MHD_Result serve_health(struct MHD_Connection *connection)
+{
+    char line[LIVENESS_LINE_SIZE];
+    bool is_healthy = liveness_check(clock_boot_ms(), line);
+    return http_answer_text(connection, is_healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
+}
+
 static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connection *connection, const char *path,
                                     const char *method, void **state)
 {
@@ -191,7 +200,7 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
                                     http1_visitor(connection));
     }
     if (strcmp(path, "/healthz") == 0)
-        return http_answer_text(connection, MHD_HTTP_OK, "ok");
+        return serve_health(connection);
     if (strcmp(path, "/readyz") == 0)
         return http_answer_readiness(connection, agent_decider_guard(http->options.decider));
     return http_answer_text(connection, MHD_HTTP_NOT_FOUND,

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/log_queue.h"
 #include "base/minmax.h"
 #include "client/limits.h"
 #include "client/enforce/common/point.h"
@@ -187,6 +188,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
 {
     struct provisioner provisioner = {.file = file, .config = config};
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
+    log_queue_start();
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0077);
     active_grants_init(&provisioner.grants);

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/log_queue.h"
 #include "base/random.h"
 #include "client/limits.h"
 #include "client/enforce/db/proxy/limits.h"
@@ -359,6 +360,7 @@ static lapse_result serve_clients(struct proxy *proxy, struct lapse_error *error
         /* Exit as in a crash. All connections close at once, and the next start terminates what is left on the
          * server. */
         log_error("the watchdog process that terminates database sessions has exited; restart the proxy");
+        log_queue_flush();
         _exit(EXIT_FAILURE);
     }
     stop_listening(proxy);
@@ -394,6 +396,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     /* Fork the watchdogs before any thread starts. */
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
         result = watchdog_start(&config->databases[i], application, &upstreams[i].watchdog, error);
+    log_queue_start();
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++) {
         upstreams[i].logins = worker_pool_new(LIMIT_PROXY_LOGINS, LIMIT_AGENT_WAITING);
         upstreams[i].open_roles = open_roles_new();

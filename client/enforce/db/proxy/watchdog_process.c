@@ -13,6 +13,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/log_queue.h"
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 #include "client/enforce/db/proxy/leftovers.h"
 #include "client/enforce/db/proxy/pg_servers.h"
@@ -521,6 +522,7 @@ _Noreturn void watchdog_run(int fd, const struct proxy_database *database, const
     state.pg_servers.application = application;
     buf_init(&state.unsent_reports, UNSENT_MAX);
     isolate_process(fd);
+    log_queue_start(); /* libpq prints the server's warnings to standard error. */
     while (proxy_is_there || (state.n > 0 && clock_boot_ms() < alone_until_ms)) {
         unsigned startup_settings = 0;
         connect_to_server(&state);

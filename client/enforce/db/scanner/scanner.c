@@ -149,7 +149,7 @@ struct scanner *scanner_start(struct standing_target target)
 static void exit_immediately(int status, void *arg)
 {
     (void)arg;
-    log_queue_end();
+    log_queue_flush();
     (void)fflush(NULL);
     _exit(status);
 }

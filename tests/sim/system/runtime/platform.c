@@ -212,7 +212,7 @@ WRAP(void, log_write, (enum log_level level, const char *message, const struct l
     sim_trace("log:%s", strchr(line, ' ')); /* Omit the first word, which is the real time. */
 }
 
-WRAP(void, log_queue_write, (enum log_level level, const char *message, const struct log_field *fields))
+WRAP(void, log_write_batched, (enum log_level level, const char *message, const struct log_field *fields))
 {
     log_write(level, message, fields);
 }

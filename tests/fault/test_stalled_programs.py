@@ -1,0 +1,167 @@
+#!/usr/bin/python3
+"""Tests that a stalled log reader stops no program, and that /healthz detects a stalled event loop."""
+
+import contextlib
+import ctypes
+import os
+import pathlib
+import signal
+import socket
+import subprocess
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+
+from harness import LAPSE, LAPSED, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports  # noqa: E402
+from harness import principal  # noqa: E402
+from prober import Prober  # noqa: E402
+from proxies import fetch  # noqa: E402
+
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_FOR_THREADS = 17, 0x4206, 0x4207, 0x40000000
+# The settings of each enforcement point. None needs its resource to be available.
+POINTS = {
+    "agent": "scope = db/*\n[http]\nlisten = 127.0.0.1:{port}\n",
+    "mcp": "[server]\nname = tools\nurl = http://127.0.0.1:1/mcp\n[agents]\nlisten = http://127.0.0.1:{port}\n",
+    "provisioner": "[database groups]\nkind = exec\nresource = groups/all\ncommand = /bin/true\nrole.read = reader\n",
+    "proxy": "[proxy]\nlisten = 127.0.0.1:{port}\n[database shop]\nresource = sql/shop\nserver = "
+    "unix:/nonexistent/.s.PGSQL.5432\ndatabase = shop\nrole.read = reader\n",
+}
+
+
+class StalledPrograms(unittest.TestCase):
+    def stalled_output(self, ends):
+        """Fills a pipe or a pair of sockets, so that the next write blocks. Returns its reader and its writer."""
+        reader, writer = ends
+        self.addCleanup(os.close, reader)
+        self.addCleanup(os.close, writer)
+        os.set_blocking(reader, False)
+        os.set_blocking(writer, False)
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                os.write(writer, b"\n" * 4096)
+        os.set_blocking(writer, True)
+        return reader, writer
+
+    def start(self, output, *command, **options):
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, **options)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+    def start_point(self, cluster, kind, output):
+        """Returns the process, its port and its metrics port once it has a lease."""
+        certificate, key, ca = cluster.pki.files("proxy1")
+        port, metrics_port = free_ports(2)
+        path = cluster.dir / f"{kind}.conf"
+        path.write_text(
+            f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
+            f"ca-file = {ca}\n[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[point]\nid = {kind}\nlease-ms = 60000\n"
+            + POINTS[kind].format(port=port)
+        )
+        process = self.start(output, LAPSE, kind, "--config", path)
+        eventually(f"the {kind} is ready", lambda: fetch(metrics_port, "/readyz")[0] == 200)
+        return process, port, metrics_port
+
+    def restart_node(self, node, output):
+        node.kill()
+        node.process = self.start(output, LAPSED, *node.flags())
+        eventually("the node is ready", node.is_ready)
+
+    def test_G11_every_program_starts_works_and_exits_while_its_log_is_not_read(self):
+        cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        node = cluster.nodes[0]
+        _, journal = self.stalled_output([end.detach() for end in socket.socketpair()])
+        _, pipe = self.stalled_output(os.pipe())
+        self.restart_node(node, journal)
+        agent, port, _ = self.start_point(cluster, "agent", pipe)
+        programs = [agent, *(self.start_point(cluster, kind, pipe)[0] for kind in POINTS if kind != "agent")]
+
+        def is_permitted(user):
+            query = f'{{"subject": "{principal(user)}", "resource": "db/prod/orders", "action": "read"}}'
+            status, _, body = fetch(port, "/v1/check", {"Content-Type": "application/json"}, "POST", query)
+            self.assertEqual(status, 200, body)
+            return '"permit":true' in body.replace(" ", "")
+
+        revoked, _ = (cluster.request_active(subject=principal(user), actions=["read"]) for user in ("dev1", "dev2"))
+        eventually("both users have access", lambda: is_permitted("dev1") and is_permitted("dev2"))
+        cluster.lapse("operator", "revoke", revoked.id, "--reason", "test", "--until", "received")
+        self.assertEqual([is_permitted(user) for user in ("dev1", "dev2")], [False, True])
+
+        (console_port,) = free_ports(1)
+        console = LAPSE, "console", "--listen", f"127.0.0.1:{console_port}", "--no-browser"
+        programs.append(self.start(pipe, *console, env=cluster.environment("dev1")))
+        target = {
+            "kind": "http",
+            "resource": "web/probe",
+            "action": "read",
+            "url": "http://127.0.0.1:1/",
+            "bound": "no",
+        }
+        prober = Prober(cluster, {"web": target}, interval_s=60)
+        programs.append(self.start(pipe, *prober.args))
+        eventually(
+            "the console and the prober listen",
+            lambda: all(fetch(p, "/")[0] for p in (console_port, prober.metrics_port)),
+        )
+
+        for program in programs:
+            program.send_signal(signal.SIGINT)
+        self.assertEqual([program.wait(WAIT_TIMEOUT_S) for program in programs], [0] * len(programs))
+        self.assertEqual(node.kill(signal.SIGTERM), 0)
+
+    def test_a_fatal_error_exits_with_or_without_a_reader(self):
+        cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        node, path = cluster.nodes[0], cluster.dir / "agent.conf"
+        self.start_point(cluster, "agent", subprocess.DEVNULL)
+        _, pipe = self.stalled_output(os.pipe())
+        # The running node and the running agent occupy the ports and the data directory.
+        commands = (LAPSED, *node.flags()), (LAPSE, "agent", "--config", path)
+        path.write_text(path.read_text().replace("id = agent", "id = second"))
+        stalled = [self.start(pipe, *command) for command in commands]
+        for command, process, cause in zip(commands, stalled, ("exiting with an error", "Address already in use")):
+            done = subprocess.run(command, stderr=subprocess.PIPE, text=True, timeout=WAIT_TIMEOUT_S)
+            self.assertIn(cause, done.stderr.splitlines()[-1])
+            self.assertEqual(process.wait(WAIT_TIMEOUT_S), done.returncode)
+
+    @contextlib.contextmanager
+    def stopped_thread(self, process, name):
+        """Stops one thread of a child process, as a debugger does."""
+        ptrace = ctypes.CDLL(None).ptrace
+        tasks = pathlib.Path(f"/proc/{process.pid}/task").iterdir()
+        thread = min(int(task.name) for task in tasks if (task / "comm").read_text().strip() == name)
+        if ptrace(PTRACE_SEIZE, thread, None, None) != 0:
+            self.skipTest("ptrace is not permitted")
+        self.assertEqual(ptrace(PTRACE_INTERRUPT, thread, None, None), 0)
+        os.waitpid(thread, WAIT_FOR_THREADS)
+        try:
+            yield
+        finally:
+            ptrace(PTRACE_DETACH, thread, None, None)
+
+    def test_healthz_fails_for_a_stalled_event_loop_but_not_without_a_quorum(self):
+        cluster = self.enterContext(Cluster(settings=LONG_LEASES))
+        agent, port, _ = self.start_point(cluster, "agent", subprocess.DEVNULL)
+        gateway, _, metrics_port = self.start_point(cluster, "mcp", subprocess.DEVNULL)
+        first, second, alone = cluster.nodes
+        loops = [
+            (first.process, "core", first.http_port, "core"),
+            (second.process, "edge-1", second.http_port, "edge"),
+            (agent, "lapse-client", port, "guard"),
+            (gateway, "lapse-mcp", metrics_port, "main"),
+        ]
+        with contextlib.ExitStack() as stopped:
+            for process, thread, _, _ in loops:
+                stopped.enter_context(self.stopped_thread(process, thread))
+            for _, _, port, name in loops:
+                eventually(f"the {name} loop is reported", lambda: fetch(port, "/healthz")[0] == 503, pause_s=0.2)
+            second.process.send_signal(signal.SIGSTOP)
+            eventually("the third node has no quorum", lambda: not alone.is_ready())
+            eventually("the third node is healthy", lambda: alone.http("/healthz") == (200, "ok\n"))
+            second.resume()
+        for _, _, port, name in loops:
+            eventually(f"the {name} loop is healthy again", lambda: fetch(port, "/healthz")[0] == 200)
+
+
+if __name__ == "__main__":
+    unittest.main()
