@@ -6,7 +6,8 @@
 #define LIMIT_STREAMS_PER_CONNECTION 128u
 /* Maximum rate of PING, SETTINGS, PRIORITY, WINDOW_UPDATE and empty DATA frames from one connection. */
 #define LIMIT_CONTROL_FRAMES_PER_SECOND 1000u
-/* Maximum rate of stream resets by either side of one connection. */
+/* Maximum rate of stream resets by either side of one connection. A reset after a complete response counts as a
+ * control frame instead. */
 #define LIMIT_RESETS_PER_SECOND 100u
 /* Number of bytes that one gRPC call may queue for sending before the code that writes its messages must wait. */
 #define LIMIT_CALL_QUEUE (64u * 1024)

@@ -4,7 +4,9 @@
  * acknowledgements and streams.
  *
  * Sending DATA refills the frame budget, because a reader's WINDOW_UPDATE frames and bandwidth-probing PINGs grow with
- * the amount that it receives. */
+ * the amount that it receives. So does completing a response, because ordinary clients send a few such frames with each
+ * call. For example, curl resets each stream after it has received the response. A reset after the response cancels
+ * no work, so it is charged to the frame budget. */
 #include "net/http2/h2.h"
 
 #include <stdarg.h>
@@ -30,6 +32,9 @@ _Static_assert(H2_OUTPUT_HIGH >= LIMIT_STREAM_LOW_WATER, "output must resume wit
 /* Number of frames that the peer may send in response to one DATA frame: a WINDOW_UPDATE each for the stream and the
  * connection. */
 #define H2_FRAMES_EARNED 2
+/* Number of frames that a client may send with each completed call: WINDOW_UPDATE, SETTINGS or PRIORITY, PING and
+ * RST_STREAM. */
+#define H2_FRAMES_PER_CALL 4
 
 struct h2_output {
     size_t len;
@@ -108,8 +113,8 @@ static bool carries_payload(uint8_t type, uint8_t flags, size_t length)
     return type == NGHTTP2_HEADERS || type == NGHTTP2_CONTINUATION;
 }
 
-/* Charges the frames that begin in `bytes` to the budgets. The frame headers are parsed here because nghttp2 silently
- * skips some frames (unknown types, DATA on closed streams) that still cost work. Returns false if a budget is
+/* Charges the frames that begin in `bytes` to the budget. The frame headers are parsed here because nghttp2 silently
+ * skips some frames (unknown types, DATA on closed streams) that still cost work. Returns false if the budget is
  * exhausted. */
 static bool count_frames(struct h2 *h2, struct slice bytes)
 {
@@ -128,12 +133,9 @@ static bool count_frames(struct h2 *h2, struct slice bytes)
         h2->frame_header_len = 0;
         h2->skip = (size_t)header[0] << 16 | (size_t)header[1] << 8 | header[2];
         h2->last_frame_ms = h2_now(h2);
-        int result = 0;
-        if (header[3] == NGHTTP2_RST_STREAM)
-            result = count_reset(h2);
-        else if (!carries_payload(header[3], header[4], h2->skip))
-            result = h2_count_frame(h2);
-        if (result != 0)
+        /* on_begin_frame charges RST_STREAM, because its budget depends on the state of the stream. */
+        if (header[3] != NGHTTP2_RST_STREAM && !carries_payload(header[3], header[4], h2->skip) &&
+            h2_count_frame(h2) != 0)
             return false;
     }
     return true;
@@ -142,21 +144,28 @@ static bool count_frames(struct h2 *h2, struct slice bytes)
 static int on_begin_frame(nghttp2_session *session, const nghttp2_frame_hd *hd, void *user_data)
 {
     struct h2 *h2 = user_data;
-    (void)session;
     if (hd->type == NGHTTP2_HEADERS)
         h2->header_bytes = 0;
-    return 0;
+    if (hd->type != NGHTTP2_RST_STREAM)
+        return 0;
+    /* The result is 1 if the response is complete, and -1 if the stream is closed. */
+    bool is_call_complete = h2->server && nghttp2_session_get_stream_local_close(session, hd->stream_id) != 0;
+    return is_call_complete ? h2_count_frame(h2) : count_reset(h2);
 }
 
 static int on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct h2 *h2 = user_data;
-    (void)session;
     h2->role->on_frame_sent(h2, frame);
     if (frame->hd.type == NGHTTP2_DATA)
         h2_budget_earn(&h2->frames, H2_FRAMES_EARNED);
+    bool is_message = frame->hd.type == NGHTTP2_DATA || frame->hd.type == NGHTTP2_HEADERS;
+    if (h2->server && is_message && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
+        h2_budget_earn(&h2->frames, H2_FRAMES_PER_CALL);
+    /* After an early error response, curl truncates the request body, and nghttp2 therefore resets the stream. */
     if (frame->hd.type == NGHTTP2_RST_STREAM && h2->server)
-        (void)count_reset(h2);
+        (void)(nghttp2_session_get_stream_local_close(session, frame->hd.stream_id) == 1 ? h2_count_frame(h2)
+                                                                                         : count_reset(h2));
     /* nghttp2 has detected a protocol violation. */
     if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR && h2->state == H2_OPEN) {
         count_refusal(h2, H2_REFUSED_PROTOCOL);
@@ -444,9 +453,8 @@ static nghttp2_session *create_session(struct h2 *h2, const struct h2_config *co
     nghttp2_option_set_no_auto_window_update(option, !config->server);
     nghttp2_option_set_max_deflate_dynamic_table_size(option, H2_DEFLATE_TABLE);
     nghttp2_option_set_no_closed_streams(option, 1);
-    /* Set nghttp2's limit on stream resets above this file's limit, because only this file's limit reports a reason. */
-    nghttp2_option_set_stream_reset_rate_limit(option, 2 * ((uint64_t)config->resets_per_second + config->streams_max),
-                                               2 * (uint64_t)config->resets_per_second);
+    /* on_begin_frame replaces nghttp2's limit on stream resets, which also counts the resets of closed streams. */
+    nghttp2_option_set_stream_reset_rate_limit(option, UINT32_MAX, UINT32_MAX);
     nghttp2_session *session = NULL;
     CHECK(nghttp2_session_callbacks_new(&callbacks) == 0);
     nghttp2_session_callbacks_set_on_begin_frame_callback(callbacks, on_begin_frame);

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Tests the JSON API over HTTP/2 with clients that do not support gRPC: httpx, and curl for invalid requests."""
 
+import collections
 import contextlib
 import json
 import re
@@ -11,7 +12,7 @@ import urllib.parse
 import httpx
 import jsonschema
 
-from harness import Cluster, WAIT_TIMEOUT_S, eventually, generated, principal
+from harness import Cluster, WAIT_TIMEOUT_S, eventually, generated, principal, run
 
 
 class Api:
@@ -161,6 +162,18 @@ class Calls(unittest.TestCase):
         )
         body, _, status = done.stdout.rpartition("\n")
         return int(status), json.loads(body)
+
+    def test_curl_can_make_many_fast_calls_on_one_connection(self):
+        certificate, key, ca = self.cluster.pki.files("dev1")
+        options = "-sS", "--cert", certificate, "--key", key, "--cacert", ca, "--json", "{}"
+        output = "-w", "%{stderr}status %{http_code}, new connections %{num_connects}\n"
+        # The node rejects an unknown method before it has read the body.
+        for method, status in ("Cluster/ListMembers", 200), ("Cluster/Unknown", 404):
+            url = f"https://{self.cluster.nodes[0].endpoint}/lapse.v1.{method}"
+            self.assertEqual(
+                collections.Counter(run("curl", *options, *output, *[url] * 1500).stderr.splitlines()),
+                {f"status {status}, new connections 1": 1, f"status {status}, new connections 0": 1499},
+            )
 
     def test_every_invalid_request_gets_a_specific_error(self):
         get, sends_json = "/lapse.v1.Grants/Get", ["-H", "Content-Type: application/json"]

@@ -434,6 +434,55 @@ Test(grpc_hostile, answers_earn_window_updates_back)
     end_server();
 }
 
+static void send_reset_of_first_stream(unsigned i)
+{
+    (void)i;
+    raw_frame(&raw, F_RST_STREAM, 0, 1, "\0\0\0\x08", 4);
+}
+
+Test(grpc_hostile, a_flood_of_resets_of_a_closed_stream_is_stopped)
+{
+    begin_server(NULL);
+    send_preface();
+    expect_alive(1);
+    flood(FLOOD, send_reset_of_first_stream);
+}
+
+/* curl resets each completed stream, and curl and gRPC's C core enlarge the window of each new stream. */
+Test(grpc_hostile, control_frames_with_each_completed_call_are_no_flood)
+{
+    begin_server(&(struct grpc_server_limits){.frames_per_second = 10, .resets_per_second = 1, .streams_max = 4});
+    send_preface();
+    for (uint32_t id = 1; id < 400; id += 2) {
+        const unsigned ends = raw.ends;
+        raw_headers(&raw, END_HEADERS, id, unary_fields);
+        raw_frame(&raw, F_WINDOW_UPDATE, 0, id, "\0\1\0\0", 4);
+        raw_message(&raw, END_STREAM, id, 0, 5, "!5 no"); /* The response has no DATA frame. */
+        run_until_answered(ends + 1);
+        raw_frame(&raw, F_RST_STREAM, 0, id, "\0\0\0\x05", 4);
+        send_ping(0);
+    }
+    expect_not(raw.closed, "%s", why.message);
+    expect_alive(401);
+    end_server();
+}
+
+Test(grpc_hostile, completed_calls_do_not_pay_for_rapid_resets)
+{
+    begin_server(&(struct grpc_server_limits){.resets_per_second = 1, .streams_max = 4});
+    send_preface();
+    for (uint32_t i = 0; i < 1000 && !raw.closed; i += 2) {
+        const unsigned ends = raw.ends;
+        send_rapid_reset(i);
+        raw_headers(&raw, END_HEADERS, 3 + 2 * i, unary_fields);
+        raw_message(&raw, END_STREAM, 3 + 2 * i, 0, 1, "x");
+        run_until_answered(ends + 1);
+    }
+    expect(raw.closed, "nothing stopped the resets");
+    expect_calm_down();
+    end_server();
+}
+
 /* --- headers ------------------------------------------------------------------------------------------------------ */
 
 Test(grpc_hostile, a_header_bomb_is_stopped_while_it_is_decompressed)
