@@ -1,6 +1,7 @@
 /* Opens and resolves exposures according to the reports, confirmations and departures of enforcement points. */
 #include "store/enforcement/exposure_evidence.h"
 
+#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
@@ -105,13 +106,31 @@ static const struct exposure *find_session(const struct store *store, const stru
     return NULL;
 }
 
-static void record_session(struct apply *apply, const struct reporter *reporter,
+/* Returns true if a further session of the instance must be represented by the instance's TRUNCATED exposure, which a
+ * later report can resolve. Nothing but an attestation would resolve a merged exposure (E6). */
+static bool is_instance_full(const struct store *store, const struct reporter *reporter)
+{
+    if (store->level < LEVEL_SECOND)
+        return false;
+    const struct exposure_range range = own_range(store, reporter);
+    uint32_t n = 0;
+    for (uint32_t i = range.first; i < range.end; i++)
+        n += is_own(reporter, exposure_at(store, i)) && !exposure_at(store, i)->session.abandoned;
+    return n >= LIMIT_EXPOSURES_PER_INSTANCE || exposures_are_full(store, reporter->point.principal);
+}
+
+/* Opens or updates the exposure of a reported session. Returns false if the session has no exposure of its own, because
+ * the instance has too many. */
+static bool record_session(struct apply *apply, const struct reporter *reporter,
                            const struct unverified_session *session)
 {
     const struct exposure *old = find_session(apply->store, reporter, &session->id);
     if (old != NULL && (old->resolution != 0 || old->session.abandoned ||
                         (is_own(reporter, old) && !session->abandoned && slice_equal(old->reason, session->reason))))
-        return;
+        return true;
+    /* The point reports an abandoned session only once, so a later report is no evidence about it. */
+    if (old == NULL && !session->abandoned && is_instance_full(apply->store, reporter))
+        return false;
     const bool can_only_cancel = reporter->point.termination == TERMINATION_CANCEL_ONLY;
     struct exposure exposure =
         new_exposure(apply, reporter, can_only_cancel ? EXPOSURE_CANCEL_REQUESTED : EXPOSURE_SESSION, "");
@@ -127,7 +146,7 @@ static void record_session(struct apply *apply, const struct reporter *reporter,
         exposure.grants = old->grants;
         exposure.widened = old->widened;
         exposure_update(apply->store, &exposure);
-        return;
+        return true;
     }
     struct buf grants;
     buf_init(&grants, LIMIT_OBJECT_BYTES);
@@ -137,9 +156,10 @@ static void record_session(struct apply *apply, const struct reporter *reporter,
         exposure.since_ms = min_i64(session->since_ms, apply->now_ms);
     exposure_open(apply, &exposure);
     buf_free(&grants);
+    return true;
 }
 
-/* Records that the point has more unverified sessions than its report can list. An operator's attestation covers only
+/* Records that the point has more unverified sessions than its report or the store can list. An operator's attestation covers only
  * the sessions that the point had at that time, so a newer report opens the exposure again. */
 static void record_truncation(struct apply *apply, const struct reporter *reporter, bool is_newer)
 {
@@ -253,15 +273,15 @@ lapse_result exposures_validate_report(const struct command *command, struct lap
 }
 
 /* Resolves the exposures for which the report has evidence. The loops run backwards, because resolving an exposure
- * shifts the later ones in the table. */
+ * shifts the later ones in the table. `has_overflowed` means that the TRUNCATED exposure represents reported sessions. */
 static void resolve_by_report(struct apply *apply, const struct reporter *reporter,
-                              const struct exposure_report *report)
+                              const struct exposure_report *report, bool has_overflowed)
 {
     const struct store *store = apply->store;
     struct exposure_range range = own_range(store, reporter);
     for (uint32_t i = range.end; i-- > range.first;) {
         const char *evidence = find_evidence(reporter, report, exposure_at(store, i));
-        if (evidence != NULL)
+        if (evidence != NULL && !(has_overflowed && exposure_at(store, i)->kind == EXPOSURE_TRUNCATED))
             exposure_resolve(apply, i, RESOLUTION_VERIFIED, evidence);
     }
     range = exposures_of_principal(store, reporter->point.principal);
@@ -309,12 +329,13 @@ lapse_result exposures_apply_report(struct apply *apply)
     /* Open new exposures before resolving old ones, so that unverified access is covered by an exposure at every
      * revision. */
     struct unverified_session session;
+    bool has_overflowed = false;
     for (struct slice rest = report.sessions; unverified_session_next(&rest, &session);)
-        record_session(apply, &reporter, &session);
-    if (report.truncated)
+        has_overflowed |= !record_session(apply, &reporter, &session);
+    if (report.truncated || has_overflowed)
         record_truncation(apply, &reporter, report.version > committed);
     if (!reporter.point.fenced)
-        resolve_by_report(apply, &reporter, &report);
+        resolve_by_report(apply, &reporter, &report, has_overflowed);
     return result;
 }
 

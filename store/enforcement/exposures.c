@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "proto/command/levels.h"
 #include "proto/grant/hash.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/patterns.h"
@@ -242,10 +243,18 @@ static void merge_exposure(struct apply *apply, const struct exposure *exposure)
     buf_free(&scope);
 }
 
+bool exposures_are_full(const struct store *store, struct slice principal)
+{
+    const struct exposure_range own = exposures_of_principal(store, principal);
+    return store->exposures.decoded.n >= LIMIT_EXPOSURES || own.end - own.first >= LIMIT_EXPOSURES_PER_PRINCIPAL;
+}
+
 void exposure_open(struct apply *apply, const struct exposure *exposure)
 {
-    const struct exposure_range own = exposures_of_principal(apply->store, exposure->principal);
-    if (apply->store->exposures.decoded.n < LIMIT_EXPOSURES && own.end - own.first < LIMIT_EXPOSURES_PER_PRINCIPAL)
+    /* An instance has at most one exposure of each of these kinds, and only until it ends. */
+    const bool is_exempt = apply->store->level >= LEVEL_SECOND &&
+                           (exposure->kind == EXPOSURE_TRUNCATED || exposure->kind == EXPOSURE_UNCONFIRMED);
+    if (!exposures_are_full(apply->store, exposure->principal) || is_exempt)
         exposure_insert(apply, *exposure);
     else
         merge_exposure(apply, exposure);

@@ -41,8 +41,10 @@ void exposure_remove(struct store *store, uint32_t i);
 void exposure_resolve(struct apply *apply, uint32_t i, enum resolution resolution, const char *reason);
 /* Resolves the exposure at position `i` and opens `successor`, whose slices may borrow from it. */
 void exposure_replace(struct apply *apply, uint32_t i, const struct exposure *successor, const char *reason);
+/* Returns true if the cluster or the principal has reached its limit on exposures. */
+bool exposures_are_full(const struct store *store, struct slice principal);
 /* Assigns the ID and emits EXPOSURE_OPENED. If the limit on exposures is reached, merges the exposure into one with a
- * wider scope (E6). */
+ * wider scope (E6). From feature level 2 on, TRUNCATED and UNCONFIRMED exposures are never merged. */
 void exposure_open(struct apply *apply, const struct exposure *exposure);
 /* Validates exposures in a snapshot, and resolves them when they expire. */
 extern const struct object_module exposure_module;

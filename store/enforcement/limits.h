@@ -4,6 +4,9 @@
 
 /* Maximum number of exposures of one principal's enforcement points, out of LIMIT_EXPOSURES. */
 #define LIMIT_EXPOSURES_PER_PRINCIPAL 4096u
+/* Number of one instance's exposures at which its further unverified sessions are represented by its TRUNCATED
+ * exposure. It exceeds the number of sessions in two reports. */
+#define LIMIT_EXPOSURES_PER_INSTANCE 512u
 /* Encoded size at which an exposure's list of grants is full. With a further grant, the exposure matches the
  * enforcement point's whole scope. */
 #define LIMIT_EXPOSURE_GRANT_BYTES (8u * 1024)

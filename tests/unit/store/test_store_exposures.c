@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "proto/command/epoch.h"
+#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
@@ -643,6 +644,70 @@ static void abandon_sessions(struct store *store, const char *principal, uint64_
         command.principal = S(principal);
         must_apply(store, command);
     }
+}
+
+/* Like new_store, but at feature level 2, and with instance 2 of "edge-2". */
+static struct store *store_with_two_points(void)
+{
+    struct store *store = fixture_store(NULL);
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    raise.set_feature_level.feature_level = LEVEL_SECOND;
+    must_apply(store, raise);
+    for (uint64_t instance = 1; instance <= 2; instance++) {
+        struct command command =
+            register_command(instance == 1 ? "edge-1" : "edge-2", instance, TERMINATION_WHILE_RUNNING);
+        command.register_point.feature_level = LEVEL_SECOND;
+        must_apply(store, command);
+    }
+    points_activate(store, 1);
+    activate_for(store, 2, "user:dev2", "db/test/x");
+    return store;
+}
+
+/* Reports the unverified sessions `first` to `first` + 99 of grant 1. */
+static void report_hundred(struct store *store, uint64_t instance, uint64_t version, uint64_t first, bool truncated)
+{
+    struct unverified_session sessions[100];
+    const struct unverified_session model = fixture_unverified(0, 1);
+    for (uint32_t i = 0; i < ARRAY_LEN(sessions); i++)
+        sessions[i] = (struct unverified_session){.id = fixture_random_id(first + i), .grants = model.grants};
+    const struct exposure_report report = {version, store_revision(store), .truncated = truncated};
+    must_apply(store, fixture_report(instance, report, sessions, ARRAY_LEN(sessions)));
+}
+
+Test(store_exposures, E6_a_complete_report_resolves_any_number_of_own_sessions_and_none_of_another_instance)
+{
+    struct store *store = store_with_two_points();
+    uint64_t version = 2;
+    for (uint64_t first = 1; first < LIMIT_EXPOSURES_PER_PRINCIPAL + 100; first += 100, version++) {
+        report_hundred(store, 1, version, first, true);
+        report_hundred(store, 2, version, 100000 + first, true);
+    }
+    expect_eq(store_exposures_open(store), 2 * LIMIT_EXPOSURES_PER_INSTANCE);
+    store = tasks_restored(store);
+    const uint64_t id = must_apply(store, revoke_command(2));
+    expect_eq(confirm_barrier(store, id), OUTCOME_FAILED);
+    submit_report(store, 1, version, NULL);
+    expect_eq(list_exposures(store, (struct exposure_selector){.point = S("edge-2")}).n, LIMIT_EXPOSURES_PER_INSTANCE);
+    expect_eq(outcome_of(store, id), OUTCOME_FAILED);
+    submit_report(store, 2, version, NULL);
+    expect_eq(store_exposures_open(store), 0);
+    expect_eq(outcome_of(store, id), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+Test(store_exposures, E6_sessions_beyond_the_principal_s_limit_stay_exposed_until_their_instance_verifies_them)
+{
+    const struct exposure_selector second = {.point = S("edge-2")};
+    struct store *store = store_with_two_points();
+    abandon_sessions(store, "user:ep", 1, LIMIT_EXPOSURES_PER_PRINCIPAL);
+    for (uint64_t version = 2; version < 4; version++) {
+        report_hundred(store, 2, version, 100000, false);
+        expect(list_exposures(store, second).n == 1 && list_exposures(store, second).last.kind == EXPOSURE_TRUNCATED);
+    }
+    submit_report(store, 2, 4, NULL);
+    expect_eq(store_exposures_open(store), LIMIT_EXPOSURES_PER_PRINCIPAL);
+    points_finish(store);
 }
 
 Test(store_exposures, E6_a_report_replaces_the_merged_exposure_only_once)
