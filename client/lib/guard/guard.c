@@ -354,8 +354,8 @@ void guard_end_overdue(struct lapse_guard *guard)
     guard_sessions_end_due(&guard->sessions, &now);
 }
 
-/* Terminates sessions after their deadline or the lease's expiry, queues warnings, and marks sessions whose termination
- * has timed out. Returns when it must run again. */
+/* Terminates sessions after their deadline or the lease's expiry, queues warnings, marks sessions whose termination
+ * has timed out, and records deferred sessions. Returns when it must run again. */
 static int64_t check_sessions(struct lapse_guard *guard)
 {
     pthread_mutex_lock(&guard->lock);
@@ -364,6 +364,7 @@ static int64_t check_sessions(struct lapse_guard *guard)
     guard_end_overdue(guard);
     int64_t overdue_us =
         min_i64(guard_sessions_mark_overdue(&guard->sessions, now.us), until_us > now.us ? until_us : INT64_MAX);
+    overdue_us = min_i64(overdue_us, session_reports_record_due(&guard->sessions, now.us));
     int64_t due_ms = guard_sessions_due_ms(&guard->sessions);
     pthread_mutex_unlock(&guard->lock);
     if (due_ms == INT64_MAX)

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
+#include "client/lib/guard/deferred_sessions.h"
 #include "client/lib/guard/ending_times.h"
 #include "client/lib/guard/guard_internal.h"
 #include "proto/grant/identifiers.h"
@@ -82,7 +83,7 @@ lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revis
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result start_session(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
-                                  struct grant_id named, struct lapse_guard_decision *decision,
+                                  struct grant_id named, uint32_t delay_ms, struct lapse_guard_decision *decision,
                                   struct lapse_guard_session **out, struct lapse_error *error)
 {
     struct guard_canonical_query question;
@@ -110,7 +111,8 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
                                       .data = options->data,
                                       .login_signer = options->query.login_signer,
                                       .pinned = options->pinned,
-                                      .unrecorded = options->unrecorded || adopts_denied};
+                                      .unrecorded = options->unrecorded || adopts_denied,
+                                      .record_us = delay_ms == 0 ? 0 : now.us + delay_ms * 1000LL};
         struct session_grant grant = {.id = named};
         if (adopts_denied)
             entry = guard_cache_get(guard->cache, named);
@@ -121,8 +123,9 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
             terms.token_until_ms = entry->deadline_ms;
         session = guard_sessions_begin(&guard->sessions, &grant, &terms, now.ms);
         if (session == NULL)
-            return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                              "too many sessions are open or not yet reported to the cluster; retry later");
+            return lapse_fail(
+                error, LAPSE_RESOURCE_EXHAUSTED,
+                "too many sessions of this subject are open or not yet reported to the cluster; retry later");
         session->guard = guard;
         if (adopts_denied)
             guard_sessions_end_one(&guard->sessions, session,
@@ -133,9 +136,9 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
     return lapse_ok();
 }
 
-lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
-                                       struct lapse_guard_decision *decision, struct lapse_guard_session **session,
-                                       struct lapse_error *error)
+lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                          uint32_t delay_ms, struct lapse_guard_decision *decision,
+                                          struct lapse_guard_session **session, struct lapse_error *error)
 {
     struct grant_id grant = {{0}};
     lapse_result result = guard_may_call(guard, false, error);
@@ -153,18 +156,37 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
     if (!lapse_is_ok(result))
         return result;
     pthread_mutex_lock(&guard->lock);
-    int64_t due_ms = guard_sessions_due_ms(&guard->sessions);
-    result = start_session(guard, options, grant, decision, session, error);
-    bool sooner = guard_sessions_due_ms(&guard->sessions) < due_ms;
+    const int64_t due_ms = guard_sessions_due_ms(&guard->sessions), record_check_us = guard->sessions.record_check_us;
+    result = start_session(guard, options, grant, delay_ms, decision, session, error);
+    const bool sooner =
+        guard_sessions_due_ms(&guard->sessions) < due_ms || guard->sessions.record_check_us < record_check_us;
     pthread_mutex_unlock(&guard->lock);
     if (!lapse_is_ok(result))
         return result;
     guard_decided(guard, &options->query, decision);
-    /* An application may start an unrecorded session for every request, so avoid waking the guard's thread for
-     * unrecorded sessions. */
-    if (*session != NULL && (sooner || !options->unrecorded || options->adopts))
+    /* An application may start an unrecorded or deferred session for every request, so avoid waking the guard's
+     * thread for such sessions. */
+    if (*session != NULL && (sooner || (!options->unrecorded && delay_ms == 0) || options->adopts))
         guard_wake(guard);
     return result;
+}
+
+lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                       struct lapse_guard_decision *decision, struct lapse_guard_session **session,
+                                       struct lapse_error *error)
+{
+    return guard_session_begin_deferred(guard, options, 0, decision, session, error);
+}
+
+void guard_session_record(struct lapse_guard_session *session)
+{
+    struct lapse_guard *guard = session->guard;
+    if (guard_is_forked(guard))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    session_report_deferred(&guard->sessions, session);
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
 }
 
 void *lapse_guard_session_data(const struct lapse_guard_session *session)
@@ -245,7 +267,9 @@ void lapse_guard_session_close(struct lapse_guard_session *session, const struct
     const struct session_time now = guard_session_time(guard);
     if (session->phase != SESSION_OPEN)
         histogram_add(&guard_termination_times, now.us - session->ending_us);
-    bool must_wake = !session->unrecorded || session->phase != SESSION_OPEN || companion != NULL;
+    if (session->record_us <= now.us) /* The guard's thread may be late. */
+        session_report_deferred(&guard->sessions, session);
+    bool must_wake = !session->unrecorded || session->phase != SESSION_OPEN || end != NULL;
     if (companion != NULL) {
         session->barrier = companion->barrier = session->barrier != 0 ? session->barrier : companion->barrier;
         guard_sessions_remove(&guard->sessions, companion, end, now.ms);

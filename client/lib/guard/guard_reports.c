@@ -4,12 +4,117 @@
  *                                                                     ^                |
  *                                                                     '--a transient error, or a new stream
  *
- * A session has one report in flight at a time. Otherwise a retried start could follow the end into the log. */
+ * A session has one report in flight at a time. Otherwise a retried start could follow the end into the log.
+ *
+ * Each subject has its own queue of ready reports, and the queues are served in turn. */
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/text.h"
+#include "base/minmax.h"
 #include "client/lib/guard/guard_sessions.h"
+#include "proto/grant/hash.h"
+
+/* --- Shares ------------------------------------------------------------------------------------------------------- */
+
+/* Returns the subject's share, and creates it if necessary. */
+static struct session_share *get_share(struct guard_sessions *sessions, struct slice subject)
+{
+    struct session_shares *bucket = &sessions->shares[hash_chain_text(0, subject) % SESSION_BUCKETS];
+    struct session_share *share;
+    LIST_FOREACH (share, bucket, in_bucket)
+        if (slice_equal(slice_str(share->subject), subject))
+            return share;
+    share = mem_calloc(1, sizeof *share + subject.len + 1);
+    CHECK(slice_to_cstr(subject, share->subject, subject.len + 1));
+    STAILQ_INIT(&share->ready);
+    LIST_INSERT_HEAD(bucket, share, in_bucket);
+    return share;
+}
+
+static void free_share_if_unused(struct session_share *share)
+{
+    if (share->n_sessions > 0 || share->n_reports > 0)
+        return;
+    LIST_REMOVE(share, in_bucket);
+    free(share);
+}
+
+/* Returns true if a subject holds less of a capacity than remains free. One subject can thus use half of it, two can
+ * use a third each, and so on (Choudhury and Hahne, "Dynamic Queue Length Thresholds", 1998). */
+static bool is_within_share(uint32_t own, uint32_t total)
+{
+    return own + total < LIMIT_SESSIONS_PER_POINT;
+}
+
+bool session_share_acquire(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    struct session_share *share = get_share(sessions, session->query.subject);
+    if (!is_within_share(share->n_sessions, sessions->n_recorded) ||
+        !is_within_share(share->n_reports, sessions->n_reports)) {
+        free_share_if_unused(share);
+        return false;
+    }
+    session->share = share;
+    share->n_sessions++;
+    sessions->n_recorded++;
+    return true;
+}
+
+void session_share_release(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    if (session->share == NULL)
+        return;
+    if (session->record_us != 0)
+        TAILQ_REMOVE(&sessions->deferred, session, in_deferred);
+    session->record_us = 0;
+    session->unrecorded = true;
+    sessions->n_recorded--;
+    session->share->n_sessions--;
+    free_share_if_unused(session->share);
+    session->share = NULL;
+}
+
+/* --- Deferred sessions -------------------------------------------------------------------------------------------- */
+
+void session_report_defer(struct guard_sessions *sessions, struct lapse_guard_session *session, int64_t record_us)
+{
+    const struct lapse_guard_session *last = TAILQ_LAST(&sessions->deferred, deferred_sessions);
+    session->unrecorded = true;
+    session->record_us = last == NULL ? record_us : max_i64(last->record_us, record_us);
+    TAILQ_INSERT_TAIL(&sessions->deferred, session, in_deferred);
+    sessions->record_check_us = min_i64(sessions->record_check_us, record_us);
+}
+
+void session_report_deferred(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    if (session->record_us == 0)
+        return;
+    TAILQ_REMOVE(&sessions->deferred, session, in_deferred);
+    session->record_us = 0;
+    session->unrecorded = false;
+    session_report_begin(sessions, session);
+}
+
+int64_t session_reports_record_due(struct guard_sessions *sessions, int64_t now_us)
+{
+    struct lapse_guard_session *oldest;
+    if (now_us < sessions->record_check_us)
+        return sessions->record_check_us;
+    while ((oldest = TAILQ_FIRST(&sessions->deferred)) != NULL && oldest->record_us <= now_us)
+        session_report_deferred(sessions, oldest);
+    sessions->record_check_us = oldest == NULL ? INT64_MAX : oldest->record_us;
+    return sessions->record_check_us;
+}
+
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
+
+static void queue_report(struct guard_sessions *sessions, struct session_report *report)
+{
+    if (STAILQ_EMPTY(&report->share->ready))
+        TAILQ_INSERT_TAIL(&sessions->turns, report->share, in_turns);
+    STAILQ_INSERT_TAIL(&report->share->ready, report, entry);
+}
 
 struct slice session_text(const char *text, size_t max, bool is_prose)
 {
@@ -38,6 +143,7 @@ static struct session_report *add_report(struct guard_sessions *sessions, struct
     report->record = copy_text(&at, record);
     report->advisory = copy_text(&at, advisory);
     report->failure = copy_text(&at, failure);
+    report->share = session->share;
     report->sequence = ++sessions->last_sequence;
     report->started_ms = session->started_ms;
     memcpy(report->session, session->id, sizeof report->session);
@@ -45,8 +151,9 @@ static struct session_report *add_report(struct guard_sessions *sessions, struct
     if (session->last_report != NULL)
         session->last_report->successor = report;
     else
-        STAILQ_INSERT_TAIL(&sessions->reports, report, entry);
+        queue_report(sessions, report);
     session_report_unlink(session);
+    report->share->n_reports++;
     sessions->n_reports++;
     return report;
 }
@@ -84,8 +191,12 @@ void session_report_end(struct guard_sessions *sessions, struct lapse_guard_sess
 
 const struct session_report *session_reports_take(struct guard_sessions *sessions)
 {
-    struct session_report *report = STAILQ_FIRST(&sessions->reports);
-    STAILQ_REMOVE_HEAD(&sessions->reports, entry);
+    struct session_share *share = TAILQ_FIRST(&sessions->turns);
+    struct session_report *report = STAILQ_FIRST(&share->ready);
+    STAILQ_REMOVE_HEAD(&share->ready, entry);
+    TAILQ_REMOVE(&sessions->turns, share, in_turns);
+    if (!STAILQ_EMPTY(&share->ready))
+        TAILQ_INSERT_TAIL(&sessions->turns, share, in_turns);
     STAILQ_INSERT_TAIL(&sessions->reports_in_flight, report, entry);
     sessions->n_in_flight++;
     return report;
@@ -95,10 +206,12 @@ const struct session_report *session_reports_take(struct guard_sessions *session
 static void free_report(struct guard_sessions *sessions, struct session_report *report)
 {
     if (report->successor != NULL)
-        STAILQ_INSERT_TAIL(&sessions->reports, report->successor, entry);
+        queue_report(sessions, report->successor);
     if (report->owner != NULL)
         session_report_unlink(report->owner);
     sessions->n_reports--;
+    report->share->n_reports--;
+    free_share_if_unused(report->share);
     free(report);
 }
 
@@ -112,16 +225,15 @@ void session_reports_conclude(struct guard_sessions *sessions, uint64_t sequence
     STAILQ_REMOVE(&sessions->reports_in_flight, report, session_report, entry);
     sessions->n_in_flight--;
     if (must_retry)
-        STAILQ_INSERT_TAIL(&sessions->reports, report, entry);
+        queue_report(sessions, report);
     else
         free_report(sessions, report);
 }
 
 void session_reports_requeue(struct guard_sessions *sessions)
 {
-    STAILQ_CONCAT(&sessions->reports_in_flight, &sessions->reports);
-    STAILQ_CONCAT(&sessions->reports, &sessions->reports_in_flight);
-    sessions->n_in_flight = 0;
+    while (!STAILQ_EMPTY(&sessions->reports_in_flight))
+        session_reports_conclude(sessions, STAILQ_FIRST(&sessions->reports_in_flight)->sequence, true);
 }
 
 void session_reports_resend_starts(struct guard_sessions *sessions)
@@ -137,10 +249,7 @@ void session_reports_resend_starts(struct guard_sessions *sessions)
 
 void session_reports_free(struct guard_sessions *sessions)
 {
-    struct session_report *report;
     session_reports_requeue(sessions);
-    while ((report = STAILQ_FIRST(&sessions->reports)) != NULL) {
-        STAILQ_REMOVE_HEAD(&sessions->reports, entry);
-        free_report(sessions, report);
-    }
+    while (!TAILQ_EMPTY(&sessions->turns))
+        session_reports_conclude(sessions, session_reports_take(sessions)->sequence, false);
 }

@@ -201,7 +201,7 @@ static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
 static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_sessions *sessions = &guard->sessions;
-    while (!STAILQ_EMPTY(&sessions->reports) && sessions->n_in_flight < LIMIT_GUARD_REPORTS_IN_FLIGHT &&
+    while (!TAILQ_EMPTY(&sessions->turns) && sessions->n_in_flight < LIMIT_GUARD_REPORTS_IN_FLIGHT &&
            !guard->stream.full) {
         if (!may_send(guard) || now_us < guard->stream.reports_retry_us)
             return max_i64(now_us + 1000, guard->stream.reports_retry_us);

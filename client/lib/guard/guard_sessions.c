@@ -18,7 +18,9 @@ void guard_sessions_init(struct guard_sessions *sessions, const struct session_o
     sessions->options = *options;
     TAILQ_INIT(&sessions->calls);
     TAILQ_INIT(&sessions->ending);
-    STAILQ_INIT(&sessions->reports);
+    TAILQ_INIT(&sessions->deferred);
+    sessions->record_check_us = INT64_MAX;
+    TAILQ_INIT(&sessions->turns);
     STAILQ_INIT(&sessions->reports_in_flight);
     guard_exposures_init(&sessions->exposures);
 }
@@ -141,6 +143,7 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
                         const struct session_end *end, struct grant_id grant, const struct session_time *now)
 {
     atomic_store(&session->until_ms, 0);
+    session_report_deferred(sessions, session);
     if (session->revision == 0) {
         session->revision = end->revision;
         session->barrier = end->barrier;
@@ -402,13 +405,15 @@ static void copy_strings(struct lapse_guard_session *session, const struct sessi
 struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
                                                  const struct session_terms *terms, int64_t time_ms)
 {
-    if (sessions->n >= LIMIT_GUARD_SESSIONS ||
-        (!terms->unrecorded &&
-         (sessions->n_recorded >= LIMIT_SESSIONS_PER_POINT || sessions->n_reports >= LIMIT_SESSIONS_PER_POINT)))
+    if (sessions->n >= LIMIT_GUARD_SESSIONS)
         return NULL;
     struct lapse_guard_session *session = mem_calloc(1, sizeof *session + strings_size(terms));
-    CHECK(RAND_bytes(session->id, sizeof session->id) == 1);
     copy_strings(session, terms);
+    if (!terms->unrecorded && !session_share_acquire(sessions, session)) {
+        free(session);
+        return NULL;
+    }
+    CHECK(RAND_bytes(session->id, sizeof session->id) == 1);
     session->data = terms->data;
     session->pinned = terms->pinned;
     session->login_signer = terms->login_signer;
@@ -421,7 +426,8 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     atomic_init(&session->until_ms, until_ms);
     session_group_enter(sessions, grant, session);
     sessions->n++;
-    sessions->n_recorded += !session->unrecorded;
+    if (!terms->unrecorded && terms->record_us != 0)
+        session_report_defer(sessions, session, terms->record_us);
     session_report_begin(sessions, session);
     return session;
 }
@@ -437,6 +443,7 @@ static void free_session(struct guard_sessions *sessions, struct lapse_guard_ses
         guard_exposures_remove(&sessions->exposures, session->unverified);
     cancel_callbacks(sessions, session);
     session_report_unlink(session);
+    session_share_release(sessions, session);
     session_ties_drop(sessions, session);
     TAILQ_REMOVE(&group->sessions, session, in_group);
     session_group_drop(sessions, group);
@@ -478,19 +485,21 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
     static const struct lapse_guard_session_result verified;
     end = end == NULL ? &verified : end;
     const bool has_failed = end->failure != NULL || end->tool_call_outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
-    if (has_failed)
+    if (has_failed) {
         (void)set_failure(session, end->failure != NULL
                                        ? end->failure
                                        : "cancellation was requested, but the server did not confirm it");
+        session_report_deferred(sessions, session);
+    }
     session_report_end(sessions, session, end, slice_str(has_failed ? session->failure : ""), time_ms);
-    sessions->n_recorded -= !session->unrecorded;
+    session_share_release(sessions, session);
     session->is_abandoned = has_failed && sessions->options.reports_exposures;
     if (session->is_abandoned && session->phase != SESSION_OPEN) {
         mark_unverified(sessions, session);
     } else if (session->is_abandoned && !is_represented(session)) {
         cancel_callbacks(sessions, session);
         session->data = NULL;
-        session->pinned = session->unrecorded = true;
+        session->pinned = true;
         session->warn_ms = token_deadline_ms(INT64_MAX, session->token_until_ms);
         return;
     }

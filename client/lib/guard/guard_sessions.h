@@ -16,6 +16,8 @@
  * A session that the application closes with a failure is *abandoned*. If it is still allowed, it stays OPEN without an
  * owner, and enters the set when its access ends.
  *
+ * A *deferred* session is unrecorded until it outlives its delay or its termination starts (deferred_sessions.h).
+ *
  * The sessions of one grant form a group, and a heap orders the groups by their next deadline or warning. All functions
  * run under the guard's lock, and none of them calls the application. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_SESSIONS_H
@@ -81,7 +83,7 @@ struct lapse_guard_session {
     void *data;
     uint8_t id[SESSION_ID_SIZE];
     bool pinned;               /* The session never moves by itself. */
-    bool unrecorded;           /* The session is not reported to the cluster. */
+    bool unrecorded;           /* The session is not reported to the cluster, or not yet. */
     _Atomic(int64_t) until_ms; /* The grant's deadline; 0 if the session must be terminated. Read without the lock. */
     struct grant_query query;  /* The query that admitted the session. It points into `strings`. */
     const char *description;   /* Points into `strings`. */
@@ -106,6 +108,9 @@ struct lapse_guard_session {
     char *failure;     /* Why the termination is not verified; NULL if no reason is known. */
     bool is_abandoned;
     struct unverified_entry *unverified; /* NULL if the session is not in the unverified set. */
+    struct session_share *share;         /* NULL unless the session is recorded or deferred. */
+    int64_t record_us;                   /* When a deferred session becomes recorded; 0 for other sessions. */
+    TAILQ_ENTRY(lapse_guard_session) in_deferred;
     /* The session's latest start or end report; NULL if all of its reports are committed. */
     struct session_report *last_report;
     unsigned calls; /* Pending callbacks (enum session_call); nonzero while in the list `calls`. */
@@ -119,6 +124,7 @@ struct session_report {
     STAILQ_ENTRY(session_report) entry;
     struct session_report *successor;  /* The same session's next report, which is in no list yet. */
     struct lapse_guard_session *owner; /* The session whose `last_report` this is, or NULL. */
+    struct session_share *share;
     uint64_t sequence;
     bool ended;
     int64_t started_ms, ended_ms; /* Cluster times; 0 means now. */
@@ -130,6 +136,15 @@ struct session_report {
     char strings[];
 };
 STAILQ_HEAD(session_reports, session_report);
+
+/* One subject's share of the recorded sessions and of the report queue. It exists while either count is nonzero. */
+struct session_share {
+    LIST_ENTRY(session_share) in_bucket;
+    uint32_t n_sessions, n_reports;
+    struct session_reports ready;        /* The reports that can be sent, oldest first. */
+    TAILQ_ENTRY(session_share) in_turns; /* Linked while `ready` is not empty. */
+    char subject[];
+};
 
 #define SESSION_BUCKETS 4096u
 
@@ -151,7 +166,7 @@ struct session_options {
 
 struct guard_sessions {
     struct session_options options;
-    uint32_t n, n_recorded;
+    uint32_t n, n_recorded; /* `n_recorded` includes the deferred sessions. */
     struct session_group *buckets[SESSION_BUCKETS];
     struct session_group **heap; /* The groups, ordered by their next deadline or warning. Indexes start at 1. */
     size_t heap_n, heap_capacity;
@@ -162,7 +177,13 @@ struct guard_sessions {
      * that the exposure of the previous instance does not list (rule P10 in docs/design/leases.md). */
     bool has_had_lease;
     struct guard_exposures exposures;
-    struct session_reports reports, reports_in_flight;
+    TAILQ_HEAD(deferred_sessions, lapse_guard_session) deferred; /* Ordered by `record_us`. */
+    /* When `deferred` is checked next, or INT64_MAX. Closing a session does not postpone the check, so that a series
+     * of short sessions wakes the guard's thread only once per delay. */
+    int64_t record_check_us;
+    LIST_HEAD(session_shares, session_share) shares[SESSION_BUCKETS];
+    TAILQ_HEAD(, session_share) turns; /* The subjects that have reports to send, in round-robin order. */
+    struct session_reports reports_in_flight;
     uint32_t n_reports, n_in_flight;
     uint64_t last_sequence;
 };
@@ -178,8 +199,9 @@ struct session_terms {
     void *data;
     uint64_t login_signer;
     bool pinned, unrecorded;
+    int64_t record_us; /* If not 0, the session is deferred until this local time. Ignored with `unrecorded`. */
 };
-/* Starts a session. Returns NULL if too many sessions are open, or too many reports are pending. */
+/* Starts a session. Returns NULL if too many sessions are open, or if the subject has used up its share. */
 struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
                                                  const struct session_terms *terms, int64_t time_ms);
 /* Moves an open session to a grant that allows its query. With `is_tied`, the final event of its current grant can
@@ -243,13 +265,23 @@ void session_ties_drop(struct guard_sessions *sessions, struct lapse_guard_sessi
 
 /* Returns the longest prefix of `text` that a node accepts, with at most `max` bytes. `text` may be NULL. */
 struct slice session_text(const char *text, size_t max, bool is_prose);
+/* Counts a new session in the share of its subject. Returns false if that share is used up. */
+bool session_share_acquire(struct guard_sessions *sessions, struct lapse_guard_session *session) LAPSE_MUST_USE;
+/* Removes the session from its share, if it has one. The session is unrecorded from now on. */
+void session_share_release(struct guard_sessions *sessions, struct lapse_guard_session *session);
+/* Makes a new session deferred until the local time `record_us`. */
+void session_report_defer(struct guard_sessions *sessions, struct lapse_guard_session *session, int64_t record_us);
+/* Makes a deferred session recorded, and queues the report of its start. Does nothing for other sessions. */
+void session_report_deferred(struct guard_sessions *sessions, struct lapse_guard_session *session);
+/* Records the deferred sessions that have outlived their delay. Returns when to call it again, or INT64_MAX. */
+int64_t session_reports_record_due(struct guard_sessions *sessions, int64_t now_us);
 /* These functions queue a session's report for the cluster, unless the session is unrecorded. */
 void session_report_begin(struct guard_sessions *sessions, struct lapse_guard_session *session);
 void session_report_end(struct guard_sessions *sessions, struct lapse_guard_session *session,
                         const struct lapse_guard_session_result *end, struct slice failure, int64_t time_ms);
 /* Detaches the session's reports, so that they can outlive the session. */
 void session_report_unlink(struct lapse_guard_session *session);
-/* Returns the first of `reports`, which must exist, and marks it as in flight. */
+/* Returns the oldest report of the first subject in `turns`, which must exist, and marks it as in flight. */
 const struct session_report *session_reports_take(struct guard_sessions *sessions);
 /* Frees the report in flight with this sequence number, or queues it again. */
 void session_reports_conclude(struct guard_sessions *sessions, uint64_t sequence, bool must_retry);

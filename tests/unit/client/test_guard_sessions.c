@@ -1,4 +1,5 @@
 /* Tests a guard's sessions, counted uses and concurrent checks (guard_fixture.h). */
+#include "client/lib/guard/deferred_sessions.h"
 #include "tests/unit/client/guard_fixture.h"
 
 /* ---- Sessions */
@@ -155,6 +156,86 @@ Test(guard_sessions, unrecorded_sessions_are_not_reported_but_delay_the_confirma
     expect_eq(f.edge->messages.n_began, 1);
     expect_eq(f.edge->messages.n_ended, 1);
     end(&f);
+}
+
+static struct lapse_guard_session *start_deferred(struct fixture *f, uint32_t delay_ms)
+{
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *session;
+    const struct lapse_guard_session_options options = {
+        .query = {.subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read"},
+        .data = &f->seen};
+    expect(lapse_is_ok(guard_session_begin_deferred(f->guard, &options, delay_ms, &decision, &session, NULL)));
+    expect_not_null(session, "%s", decision.verdict);
+    return session;
+}
+
+Test(guard_sessions, G9_a_deferred_session_is_recorded_only_on_request_or_if_it_is_terminated)
+{
+    enum { HOUR_MS = 3600000 };
+    struct fixture f;
+    begin(&f);
+    for (int i = 0; i < 100; i++)
+        lapse_guard_session_close(start_deferred(&f, HOUR_MS), NULL);
+    struct lapse_guard_session *terminated = start_deferred(&f, HOUR_MS), *upgraded = start_deferred(&f, HOUR_MS);
+    guard_session_record(upgraded);
+    lapse_guard_session_close(upgraded, NULL);
+    WAIT_FOR(f.edge, f.edge->messages.n_ended > 0);
+    expect_eq(f.edge->messages.n_began, 1);
+    const uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    WAIT_FOR(f.edge, f.edge->messages.n_began == 2 && f.edge->messages.received == revision);
+    expect_lt(f.edge->messages.enforced, revision);
+    lapse_guard_session_close(terminated, NULL);
+    WAIT_FOR(f.edge, f.edge->messages.enforced == revision && f.edge->messages.n_ended == 2);
+    end(&f);
+}
+
+Test(guard_sessions, G9_a_deferred_session_that_outlives_its_delay_is_recorded_with_its_start_time)
+{
+    struct fixture f;
+    begin(&f);
+    struct lapse_guard_session *session = start_deferred(&f, 200);
+    WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
+    lapse_guard_session_close(session, NULL);
+    WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
+    expect_eq(f.edge->messages.n_began, 1);
+    expect(f.edge->messages.started_ms > 0 && f.edge->messages.started_ms < f.edge->messages.ended_ms);
+    end(&f);
+}
+
+/* Starts a recorded session without a guard. Returns NULL if the subject has used up its share. */
+static struct lapse_guard_session *begin_for(struct guard_sessions *sessions, const char *subject)
+{
+    const struct grant_query query = {.subject = slice_str(subject)};
+    const struct session_terms terms = {.query = &query, .description = subject};
+    return guard_sessions_begin(sessions, &(struct session_grant){.deadline_ms = 1000}, &terms, 1);
+}
+
+Test(guard_sessions, G8_a_subject_that_floods_the_report_queue_neither_excludes_nor_delays_another)
+{
+    static struct guard_sessions sessions;
+    struct lapse_guard_session *session;
+    guard_sessions_init(&sessions, &(struct session_options){0});
+    while ((session = begin_for(&sessions, "user:flood")) != NULL)
+        guard_sessions_remove(&sessions, session, NULL, 2);
+    expect_eq(sessions.n_reports, LIMIT_SESSIONS_PER_POINT / 2);
+    expect_not_null(begin_for(&sessions, "user:bystander"));
+    const uint64_t first = session_reports_take(&sessions)->sequence;
+    expect_str_eq(session_reports_take(&sessions)->description, "user:bystander");
+    session_reports_conclude(&sessions, first, false);
+    expect_not_null(begin_for(&sessions, "user:flood"), "a committed report frees a part of the share");
+    guard_sessions_free(&sessions);
+}
+
+Test(guard_sessions, G8_a_subject_can_open_half_of_the_sessions_that_others_leave)
+{
+    static struct guard_sessions sessions;
+    guard_sessions_init(&sessions, &(struct session_options){0});
+    while (begin_for(&sessions, "user:flood") != NULL)
+        session_reports_conclude(&sessions, session_reports_take(&sessions)->sequence, false);
+    expect_eq(sessions.n, LIMIT_SESSIONS_PER_POINT / 2);
+    expect_not_null(begin_for(&sessions, "user:bystander"));
+    guard_sessions_free(&sessions);
 }
 
 Test(guard_sessions, the_end_reason_of_the_application_is_recorded)

@@ -1,0 +1,19 @@
+/* Deferred sessions: the guard tracks and terminates them like all sessions, but reports them to the cluster only if
+ * they turn out to be long or are terminated. See docs/design/enforcement.md#short-requests. */
+#ifndef LAPSE_CLIENT_LIB_GUARD_DEFERRED_SESSIONS_H
+#define LAPSE_CLIENT_LIB_GUARD_DEFERRED_SESSIONS_H
+
+#include "client/lib/include/lapse_guard.h"
+
+/* Like lapse_guard_session_begin, but records the session only if it is still open after `delay_ms`, if its termination
+ * starts, or if it is closed with a failure. The record has the session's real start time. A delay of 0 records it
+ * at once. All other delays that are used with one guard should be equal, because sessions become due in order. */
+lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                          uint32_t delay_ms, struct lapse_guard_decision *decision,
+                                          struct lapse_guard_session **session,
+                                          struct lapse_error *error) LAPSE_MUST_USE;
+/* Records a deferred session now. Does nothing for other sessions. It never waits for a callback, so the caller may
+ * hold a lock that the callbacks take. */
+void guard_session_record(struct lapse_guard_session *session);
+
+#endif
