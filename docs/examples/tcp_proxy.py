@@ -70,6 +70,7 @@ async def serve(reader, writer):
         who = ssl.DER_cert_to_PEM_cert(writer.get_extra_info("ssl_object").getpeercert(True))
         question = {"connection": name, "certificate": who, "resource": RESOURCE, "action": "connect"}
         if (await ask("/v1/check", question))["permit"]:
+            await ask("/v1/connections", {"record": name})  # Record the session, even if it is short.
             target_reader, target = await asyncio.open_connection(HOST, TARGET_PORT)
             sides.append(target)
             await asyncio.gather(pass_on(reader, target), pass_on(target_reader, writer), return_exceptions=True)

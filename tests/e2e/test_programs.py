@@ -232,7 +232,7 @@ class Outage(ProgramsCase, unittest.TestCase):
         eventually("the agent logs the expiry of its lease", lambda: "state=STALE" in self.agent.log())
         eventually("the agent rejects a new connection", lambda: self.connect() is None)
         self.assertTrue(self.echoes(client))
-        self.assertNotIn("requesting that a program close a connection", self.agent.log())
+        self.assertNotIn("requesting that a program close connections", self.agent.log())
 
 
 if __name__ == "__main__":

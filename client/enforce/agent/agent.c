@@ -257,7 +257,8 @@ static lapse_result open_programs(struct agent *agent, struct lapse_error *error
     if (!agent_config_has_programs(agent->config))
         return lapse_ok();
     struct programs *programs = NULL;
-    lapse_result result = programs_open(agent->directory, agent->point.guard, &programs, error);
+    lapse_result result =
+        programs_open(agent->directory, agent->config->record_after_ms, agent->point.guard, &programs, error);
     agent->programs = programs;
     agent_decider_set_programs(agent->decider, programs);
     return result;

@@ -45,9 +45,11 @@
 #define LIMIT_AGENT_SUBFLOWS 16u
 /* Maximum number of programs on one machine that report their connections to the agent. */
 #define LIMIT_AGENT_PROGRAMS 64u
-/* Maximum number of connections that one program reports to the agent. Each connection is a session of the agent, so
- * this is a quarter of LIMIT_SESSIONS_PER_POINT. */
-#define LIMIT_PROGRAM_CONNECTIONS 16384u
+/* Highest value for the agent's setting `http.record-after-ms`. A session that is not recorded yet is not listed, and
+ * cannot be terminated individually. */
+#define LIMIT_PROGRAM_RECORD_AFTER_MS 60000u
+/* Maximum number of connections in one termination event of the agent. */
+#define LIMIT_PROGRAM_EVENT_CONNECTIONS 200u
 /* Maximum length of the name under which a program reports a connection to the agent. Receipts and audit records show
  * this name after the program's name. */
 #define LIMIT_PROGRAM_CONNECTION_NAME 128

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "client/lib/guard/deferred_sessions.h"
 
 struct lapse_guard *fake_guard_next;
 
@@ -155,6 +156,21 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
     (void)snprintf((*session)->grant, sizeof(*session)->grant, "%s", options->grant == NULL ? "" : options->grant);
     guard->n_open++;
     return lapse_ok();
+}
+
+lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                          uint32_t delay_ms, struct lapse_guard_decision *decision,
+                                          struct lapse_guard_session **session, struct lapse_error *error)
+{
+    lapse_result result = lapse_guard_session_begin(guard, options, decision, session, error);
+    if (*session != NULL)
+        (*session)->delay_ms = delay_ms;
+    return result;
+}
+
+void guard_session_record(struct lapse_guard_session *session)
+{
+    session->delay_ms = 0;
 }
 
 void *lapse_guard_session_data(const struct lapse_guard_session *session)

@@ -23,6 +23,7 @@ struct lapse_guard_session {
     char grant[27];               /* Empty if the session may move to another grant. */
     char failure[96];             /* Reason why termination failed. */
     _Atomic(uint32_t) n_failures; /* Number of calls to lapse_guard_session_failed. */
+    _Atomic(uint32_t) delay_ms;   /* The delay of a deferred session; 0 once the session is recorded. */
 };
 
 struct lapse_guard {

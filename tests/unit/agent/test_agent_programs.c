@@ -34,7 +34,7 @@ static void start_agent(void)
     guard.n_scans = 0;
     decider = agent_decider_new(&guard, &counters, &config.maps);
     pool = worker_pool_new(1, LIMIT_AGENT_WAITING);
-    expect(lapse_is_ok(programs_open(directory, &guard, &programs, &error)), "%s", error.message);
+    expect(lapse_is_ok(programs_open(directory, 5000, &guard, &programs, &error)), "%s", error.message);
     agent_decider_set_programs(decider, programs);
     programs_scan(programs);
     struct agent_http_options with = options;
@@ -176,6 +176,48 @@ Test(agent_programs, a_connection_ends_only_when_the_program_reports_it)
     expect_null(guard.sessions[0].data);
     /* Repeat the confirmation, as a program does after a lost response. */
     confirm_termination("{\"ended\":true}", id, "c17");
+    (void)close(stream.fd);
+}
+
+Test(agent_programs, version_2_terminates_and_confirms_the_connections_of_one_cause_together)
+{
+    char id[33], name[8];
+    struct reader stream = open_stream("", id);
+    for (int i = 0; i < 4; i++) {
+        (void)snprintf(name, sizeof name, "c%d", i);
+        request_check("\"permit\":true", id, name);
+    }
+    break_stream(&stream);
+    end_access(0);
+    end_access(1);
+    programs_on_end_session(
+        &guard.sessions[2],
+        &(struct lapse_guard_termination){.grant = "01M000000000000000000OTHER", .reason = "EXPIRED", .detail = ""});
+    char request[256];
+    (void)snprintf(
+        request, sizeof request,
+        "GET /v1/connections?version=2&program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n", id);
+    stream = send_request(request);
+    read_until(&stream, "\"version\":2}");
+    read_until(&stream, "{\"connections\":[\"c0\",\"c1\"],\"reason\":\"REVOKED\"");
+    read_until(&stream, "{\"connections\":[\"c2\"],\"reason\":\"EXPIRED\"");
+    send_post("/v1/connections", "HTTP/1.1 400 ", "{\"program\":\"%s\",\"ended\":[%s]}", id, "\"c0\",7");
+    expect_eq(guard.n_open, 4, "an invalid batch confirms nothing");
+    send_post("/v1/connections", "{\"ended\":true}", "{\"program\":\"%s\",\"ended\":[%s]}", id,
+              "\"c0\",\"unknown\",\"c2\"");
+    expect(guard.n_open == 2 && guard.sessions[1].data != NULL && guard.sessions[3].data != NULL);
+    (void)close(stream.fd);
+}
+
+Test(agent_programs, a_session_is_deferred_until_the_program_requests_its_record)
+{
+    char id[33];
+    struct reader stream = open_stream("", id);
+    request_check("\"permit\":true", id, "c1");
+    expect_eq(guard.sessions[0].delay_ms, 5000);
+    send_post("/v1/connections", "HTTP/1.1 410 ", "{\"program\":\"%s\",\"record\":\"%s\"}", id, "c2");
+    send_post("/v1/connections", "{\"recorded\":true}", "{\"program\":\"%s\",\"record\":\"%s\"}", id, "c1");
+    expect(guard.sessions[0].delay_ms == 0 && guard.n_open == 1);
     (void)close(stream.fd);
 }
 

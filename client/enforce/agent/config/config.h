@@ -28,6 +28,7 @@ struct agent_config {
     /* [http] */
     struct agent_proxy proxy;
     char hosts[LOCAL_HTTP_HOSTS_SIZE]; /* Names accepted in the Host header in addition to loopback names. */
+    uint32_t record_after_ms; /* How long a program's session may last without being recorded; 0 records all. */
     /* [connections] Ports on which the agent closes connections that lose access. May be empty. */
     struct closer_ports ports;
     struct agent_maps maps;

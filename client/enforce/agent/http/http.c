@@ -165,8 +165,8 @@ static enum MHD_Result serve_body(struct exchange *exchange)
         return http_answer_text(exchange->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
                                 "the Content-Type must be application/json");
     if (exchange->kind == QUESTION_ENDED)
-        return program_events_ended(exchange->connection, agent_decider_programs(exchange->http->options.decider),
-                                    body);
+        return program_events_update(exchange->connection, agent_decider_programs(exchange->http->options.decider),
+                                     body);
     if (!lapse_is_ok(evaluates ? evaluation_parse(body, &exchange->question, &error)
                                : http_check_parse(body, &exchange->question, &error)))
         return http_answer_text(exchange->connection, MHD_HTTP_BAD_REQUEST, error.message);

@@ -82,13 +82,17 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
     struct lapse_error error;
     const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "program");
     const char *id = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Last-Event-ID");
+    const char *version = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "version");
     if (programs == NULL)
         return http_answer_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
     if (name == NULL)
         return http_answer_text(connection, MHD_HTTP_BAD_REQUEST,
                                 "the program name is missing; use GET " PROGRAM_EVENTS_PATH "?program=NAME");
     struct events *events = mem_calloc(1, sizeof *events);
-    *events = (struct events){.stream = {.rest = suspend_stream, .wake = resume_stream, .arg = events},
+    *events = (struct events){.stream = {.rest = suspend_stream,
+                                         .wake = resume_stream,
+                                         .arg = events,
+                                         .is_batched = version != NULL && atoi(version) >= 2},
                               .programs = programs,
                               .connection = connection,
                               .visitors = visitors,
@@ -100,22 +104,49 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
     return http_answer_text(connection, status_of(result), error.message);
 }
 
-/* --- Confirmations of closed connections -------------------------------------------------------------------------- */
+/* --- Messages about connections ----------------------------------------------------------------------------------- */
 
-enum MHD_Result program_events_ended(struct MHD_Connection *connection, struct programs *programs, struct slice body)
+/* Returns true if `ended` is a string or an array of strings. */
+static bool is_name_or_names(const json_t *ended)
 {
-    const char *program, *ended;
+    for (size_t i = 0; i < json_array_size(ended); i++)
+        if (!json_is_string(json_array_get(ended, i)))
+            return false;
+    return json_is_string(ended) || json_is_array(ended);
+}
+
+static lapse_result confirm_connections(struct programs *programs, const char *program, const json_t *ended,
+                                        struct lapse_error *error)
+{
+    if (json_is_string(ended))
+        return programs_ended(programs, program, json_string_value(ended), error);
+    lapse_result result = lapse_ok();
+    for (size_t i = 0; i < json_array_size(ended) && lapse_is_ok(result); i++)
+        result = programs_ended(programs, program, json_string_value(json_array_get(ended, i)), error);
+    return result;
+}
+
+enum MHD_Result program_events_update(struct MHD_Connection *connection, struct programs *programs, struct slice body)
+{
+    const char *program, *recorded, *response = NULL;
+    json_t *ended;
     struct lapse_error error;
+    lapse_result result;
     if (programs == NULL)
         return http_answer_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
     json_t *json = json_loadb((const char *)body.data, body.len, JSON_REJECT_DUPLICATES, NULL);
-    if (json_unpack(json, "{s:s,s:s!}", "program", &program, "ended", &ended) != 0) {
-        json_decref(json);
-        return http_answer_text(connection, MHD_HTTP_BAD_REQUEST,
-                                "invalid request body; expected {\"program\": PROGRAM-ID, \"ended\": CONNECTION-NAME}");
+    if (json_unpack(json, "{s:s,s:o!}", "program", &program, "ended", &ended) == 0 && is_name_or_names(ended)) {
+        result = confirm_connections(programs, program, ended, &error);
+        response = "{\"ended\":true}";
+    } else if (json_unpack(json, "{s:s,s:s!}", "program", &program, "record", &recorded) == 0) {
+        result = programs_record(programs, program, recorded, &error);
+        response = "{\"recorded\":true}";
+    } else {
+        result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT,
+                            "invalid request body; expected {\"program\": ID, \"ended\": [NAME, ...]} or {\"program\": "
+                            "ID, \"record\": NAME}");
     }
-    lapse_result result = programs_ended(programs, program, ended, &error);
     json_decref(json);
-    return lapse_is_ok(result) ? http_answer_evaluated(connection, "{\"ended\":true}")
+    return lapse_is_ok(result) ? http_answer_evaluated(connection, response)
                                : http_answer_text(connection, status_of(result), error.message);
 }

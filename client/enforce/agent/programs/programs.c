@@ -12,10 +12,11 @@
 #include "base/random.h"
 #include "client/enforce/agent/limits.h"
 #include "client/enforce/agent/programs/program_files.h"
+#include "client/lib/guard/deferred_sessions.h"
 #include "proto/grant/hash.h"
 #include "proto/grant/identifiers.h"
 
-#define BUCKETS 4096u
+#define BUCKETS 16384u
 /* Delay before a disconnected program is logged. A restarted program has reconnected by then. */
 #define DISCONNECTED_US 5000000
 /* Time from a request to close a connection until a missing confirmation is logged. It exceeds the guard's timeout, so
@@ -36,9 +37,10 @@ struct connection {
     /* The connection has been removed from its program's lists. If its access check is in progress, the checking thread
      * frees it. */
     bool over;
-    /* The event that requests the program to close the connection, or NULL while the connection may stay open. */
-    char *event;
-    int64_t ending_us; /* When `event` was set. */
+    /* The reason, detail and grant of the termination, or NULL while the connection may stay open. Connections that
+     * are terminated together share the object, which is only used under the lock. */
+    json_t *cause;
+    int64_t ending_us; /* When `cause` was set. */
     TAILQ_ENTRY(connection) in_ending;
 };
 LIST_HEAD(connection_list, connection);
@@ -55,12 +57,14 @@ struct program {
     struct connection_list connections;
     TAILQ_HEAD(, connection) ending; /* The connections that the program must close, oldest first. */
     struct connection *next_unsent;  /* First entry of `ending` that this stream has not sent, or NULL. */
+    json_t *last_cause;              /* The cause of the latest termination since the last tick, or NULL. */
 };
 
 struct programs {
     struct lapse_guard *guard;
     char directory[512];
-    /* Protects the members below. Never held during a call into the guard, whose callback acquires it too. */
+    uint32_t record_after_ms;
+    /* Protects the members below. The guard's callback acquires it too, so it is never held during a call into the guard that can wait for a callback. */
     pthread_mutex_t lock;
     bool stopping;
     bool is_scanning; /* the guard has requested a scan, and it is not complete */
@@ -89,7 +93,9 @@ static struct connection *find_connection(struct programs *programs, const struc
 static void unlink_connection(struct connection *connection, struct connection_list *over)
 {
     struct program *program = connection->program;
-    if (connection->event != NULL) {
+    if (connection->cause != NULL) {
+        json_decref(connection->cause);
+        connection->cause = NULL;
         if (program->next_unsent == connection)
             program->next_unsent = TAILQ_NEXT(connection, in_ending);
         TAILQ_REMOVE(&program->ending, connection, in_ending);
@@ -105,19 +111,13 @@ static void unlink_connection(struct connection *connection, struct connection_l
         LIST_INSERT_HEAD(over, connection, in_program);
 }
 
-static void free_connection(struct connection *connection)
-{
-    free(connection->event);
-    free(connection);
-}
-
 static void release_connections(struct connection_list *over)
 {
     struct connection *connection;
     while ((connection = LIST_FIRST(over)) != NULL) {
         LIST_REMOVE(connection, in_program);
         lapse_guard_session_close(connection->session, NULL);
-        free_connection(connection);
+        free(connection);
     }
 }
 
@@ -170,6 +170,7 @@ static void drop_if_unused(struct programs *programs, struct program *program)
     program_file_remove(programs->directory, program->name);
     LIST_REMOVE(program, entry);
     programs->n--;
+    json_decref(program->last_cause);
     free(program);
 }
 
@@ -303,19 +304,56 @@ lapse_result programs_attach(struct programs *programs, const char *name, const 
     return result;
 }
 
+/* Formats an event and releases `json`. The data is a single line, because JSON escapes line feeds. */
+static char *format_event(json_t *json)
+{
+    char *object = json_dumps(json, JSON_COMPACT);
+    CHECK(object != NULL);
+    const size_t size = strlen(object) + sizeof "data: \n\n";
+    char *event = mem_alloc(size);
+    (void)snprintf(event, size, "data: %s\n\n", object);
+    free(object);
+    json_decref(json);
+    return event;
+}
+
+/* Returns the name of the next unsent connection, and marks that connection as sent. */
+static json_t *take_unsent_name(struct program *program)
+{
+    const struct connection *connection = program->next_unsent;
+    program->next_unsent = TAILQ_NEXT(connection, in_ending);
+    return json_string(connection->name);
+}
+
+/* Returns the next termination event. In a batched stream, it names consecutive connections with the same cause. */
+static char *take_termination(struct program *program)
+{
+    json_t *cause = program->next_unsent->cause, *event = json_object();
+    if (program->stream->is_batched) {
+        json_t *names = json_array();
+        while (program->next_unsent != NULL && program->next_unsent->cause == cause &&
+               json_array_size(names) < LIMIT_PROGRAM_EVENT_CONNECTIONS)
+            CHECK(json_array_append_new(names, take_unsent_name(program)) == 0);
+        CHECK(json_object_set_new(event, "connections", names) == 0);
+    } else {
+        CHECK(json_object_set_new(event, "connection", take_unsent_name(program)) == 0);
+    }
+    CHECK(json_object_update(event, cause) == 0);
+    return format_event(event);
+}
+
 static char *next_event(struct program *program)
 {
-    const struct connection *ends = program->next_unsent;
     if (program->needs_greeting) {
         program->needs_greeting = false;
-        char text[2 * AGENT_PROGRAM_ID_SIZE + 40];
-        (void)snprintf(text, sizeof text, "id: %s\ndata: {\"program\":\"%s\"}\n\n", program->id, program->id);
+        char text[2 * AGENT_PROGRAM_ID_SIZE + 60];
+        /* A program of version 1 may copy all members of this event into its checks. */
+        (void)snprintf(text, sizeof text, "id: %s\ndata: {\"program\":\"%s\"%s}\n\n", program->id, program->id,
+                       program->stream->is_batched ? ",\"version\":2" : "");
         return mem_strdup(text);
     }
-    if (ends != NULL) {
-        program->next_unsent = TAILQ_NEXT(ends, in_ending);
-        return mem_strdup(ends->event);
-    }
+    if (program->next_unsent != NULL)
+        return take_termination(program);
     bool pings = program->pings;
     program->pings = false;
     return pings ? mem_strdup(":\n\n") : NULL;
@@ -370,8 +408,6 @@ static struct connection *reserve_connection(struct programs *programs, const st
         *why = "no program with an open event stream has this ID";
     } else if (find_connection(programs, program, question->program_connection) != NULL) {
         *why = "the program already has a connection with this name; use a new name for each check";
-    } else if (program->n >= LIMIT_PROGRAM_CONNECTIONS) {
-        *why = "the program has too many connections";
     } else {
         struct connection *connection = mem_calloc(1, sizeof *connection);
         connection->owner = programs;
@@ -393,7 +429,7 @@ static bool keep_session(struct connection *connection, struct lapse_guard_sessi
 {
     struct programs *programs = connection->owner;
     pthread_mutex_lock(&programs->lock);
-    bool kept = session != NULL && !connection->over && connection->event == NULL;
+    bool kept = session != NULL && !connection->over && connection->cause == NULL;
     if (!kept && !connection->over)
         unlink_connection(connection, NULL);
     connection->session = session;
@@ -421,7 +457,8 @@ bool programs_admit(struct programs *programs, const struct agent_check_request 
     memcpy(grant, decision->grant, sizeof grant);
     const struct lapse_guard_session_options options = {
         .query = *query, .grant = grant, .description = connection->description, .data = connection};
-    if (!lapse_is_ok(lapse_guard_session_begin(connection->owner->guard, &options, decision, &session, &error)))
+    if (!lapse_is_ok(guard_session_begin_deferred(programs->guard, &options, programs->record_after_ms, decision,
+                                                  &session, &error)))
         (void)deny_request(decision, "BUSY", error.message, detail);
     if (keep_session(connection, session))
         return true;
@@ -431,8 +468,22 @@ bool programs_admit(struct programs *programs, const struct agent_check_request 
             decision, "NO_CONNECTION",
             "the grant became invalid during the check, or the program has already closed the connection", detail);
     }
-    free_connection(connection);
+    free(connection);
     return false;
+}
+
+lapse_result programs_record(struct programs *programs, const char *id, const char *name, struct lapse_error *error)
+{
+    pthread_mutex_lock(&programs->lock);
+    const struct program *program = find_id(programs, id);
+    const struct connection *connection = program == NULL ? NULL : find_connection(programs, program, name);
+    const bool is_open = connection != NULL && connection->session != NULL;
+    if (is_open)
+        guard_session_record(connection->session);
+    pthread_mutex_unlock(&programs->lock);
+    return is_open
+               ? lapse_ok()
+               : lapse_fail(error, LAPSE_NOT_FOUND, "no program with this ID has an open connection with this name");
 }
 
 /* --- Termination -------------------------------------------------------------------------------------------------- */
@@ -455,22 +506,23 @@ lapse_result programs_ended(struct programs *programs, const char *id, const cha
     return result;
 }
 
-/* Formats a termination event. Its data is a single line, because JSON escapes line feeds. */
-static char *event_of(const struct connection *connection, const struct lapse_guard_termination *ending)
+/* Returns a reference to the cause of a termination. Consecutive terminations with the same cause share one object and
+ * one log line. */
+static json_t *share_cause(struct program *program, const struct lapse_guard_termination *ending)
 {
-    struct buf text;
-    json_t *json = json_pack("{s:s,s:s,s:s,s:s}", "connection", connection->name, "reason", ending->reason, "detail",
-                             ending->detail, "grant", ending->grant);
-    char *object = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
-    /* The object is always valid JSON, because names were validated and details come from the cluster. */
-    CHECK(object != NULL);
-    buf_init(&text, strlen(object) + 16);
-    CHECK(lapse_is_ok(buf_printf(&text, "data: %s\n\n", object)));
-    char *event = mem_strdup((const char *)text.data);
-    buf_free(&text);
-    free(object);
-    json_decref(json);
-    return event;
+    json_t *cause =
+        json_pack("{s:s,s:s,s:s}", "reason", ending->reason, "detail", ending->detail, "grant", ending->grant);
+    CHECK(cause != NULL); /* The strings are valid UTF-8, because they come from the guard or from the cluster. */
+    if (json_equal(cause, program->last_cause)) {
+        json_decref(cause);
+        return json_incref(program->last_cause);
+    }
+    log_info("requesting that a program close connections", LOG_STR("program", program->name),
+             LOG_STR("grant", ending->grant), LOG_U64("revision", ending->revision), LOG_STR("reason", ending->reason),
+             LOG_STR("detail", ending->detail));
+    json_decref(program->last_cause);
+    program->last_cause = cause;
+    return json_incref(cause);
 }
 
 void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending)
@@ -478,13 +530,9 @@ void programs_on_end_session(struct lapse_guard_session *session, const struct l
     struct connection *connection = lapse_guard_session_data(session);
     struct programs *programs = connection->owner;
     pthread_mutex_lock(&programs->lock);
-    if (!connection->over && connection->event == NULL) {
+    if (!connection->over && connection->cause == NULL) {
         struct program *program = connection->program;
-        log_info("requesting that a program close a connection", LOG_STR("program", program->name),
-                 LOG_STR("connection", connection->name), LOG_STR("grant", ending->grant),
-                 LOG_U64("revision", ending->revision), LOG_STR("reason", ending->reason),
-                 LOG_STR("detail", ending->detail));
-        connection->event = event_of(connection, ending);
+        connection->cause = share_cause(program, ending);
         connection->ending_us = clock_boot_us();
         TAILQ_INSERT_TAIL(&program->ending, connection, in_ending);
         connection->owner->n_unconfirmed++;
@@ -521,6 +569,8 @@ void programs_tick(struct programs *programs)
         return;
     pthread_mutex_lock(&programs->lock);
     LIST_FOREACH (program, &programs->all, entry) {
+        json_decref(program->last_cause);
+        program->last_cause = NULL;
         program->pings = true;
         wake_stream(program->stream);
         warn_if_overdue(program, clock_boot_us());
@@ -543,11 +593,12 @@ void programs_get_status(struct programs *programs, struct programs_status *stat
     pthread_mutex_unlock(&programs->lock);
 }
 
-lapse_result programs_open(const char *directory, struct lapse_guard *guard, struct programs **out,
-                           struct lapse_error *error)
+lapse_result programs_open(const char *directory, uint32_t record_after_ms, struct lapse_guard *guard,
+                           struct programs **out, struct lapse_error *error)
 {
     struct programs *programs = mem_calloc(1, sizeof *programs);
     programs->guard = guard;
+    programs->record_after_ms = record_after_ms;
     CHECK(pthread_mutex_init(&programs->lock, NULL) == 0);
     CHECK(slice_to_cstr(slice_str(directory), programs->directory, sizeof programs->directory));
     LIST_INIT(&programs->all);
@@ -581,9 +632,11 @@ void programs_free(struct programs *programs)
     while ((program = LIST_FIRST(&programs->all)) != NULL) {
         while ((connection = LIST_FIRST(&program->connections)) != NULL) {
             LIST_REMOVE(connection, in_program);
-            free_connection(connection);
+            json_decref(connection->cause);
+            free(connection);
         }
         LIST_REMOVE(program, entry);
+        json_decref(program->last_cause);
         free(program);
     }
     CHECK(pthread_mutex_destroy(&programs->lock) == 0);

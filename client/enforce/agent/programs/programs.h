@@ -4,7 +4,7 @@
  *   GET /v1/connections       ---->    returns a stream and an ID
  *   POST /v1/check            ---->    permitted: the connection becomes a guard session under the allowing grant
  *                                      ... access is revoked or expires: on_terminate_session
- *   closes the connection     <----    the stream sends the connection's name and the reason
+ *   closes the connection     <----    the stream sends the reason and the names of the affected connections
  *   POST /v1/connections      ---->    the session is closed only after this confirmation
  *
  * A program is identified by its name, and each of its runs by an ID:
@@ -31,13 +31,14 @@ struct program_stream {
     void (*rest)(void *arg); /* Called when no events are pending. */
     void (*wake)(void *arg); /* Called when events are pending again, and only after `rest`. */
     void *arg;
-    bool rests; /* Private to programs.c. */
+    bool is_batched; /* The program supports version 2 of the protocol, whose events name several connections. */
+    bool rests;      /* Private to programs.c. */
 };
 
-/* `directory` records the programs across restarts of the agent, and is created if necessary. Borrows `guard`. Fails
- * with UNAVAILABLE. */
-lapse_result programs_open(const char *directory, struct lapse_guard *guard, struct programs **programs,
-                           struct lapse_error *error) LAPSE_MUST_USE;
+/* `directory` records the programs across restarts of the agent, and is created if necessary. A session is recorded
+ * after `record_after_ms`, unless it is closed by then. Borrows `guard`. Fails with UNAVAILABLE. */
+lapse_result programs_open(const char *directory, uint32_t record_after_ms, struct lapse_guard *guard,
+                           struct programs **programs, struct lapse_error *error) LAPSE_MUST_USE;
 /* Closes all streams and rejects new ones. Accepts NULL. */
 void programs_stop(struct programs *programs);
 /* Call it after the guard and the streams have been closed. Accepts NULL. */
@@ -66,6 +67,10 @@ void programs_detach(struct programs *programs, struct program_stream *stream);
 bool programs_admit(struct programs *programs, const struct agent_check_request *question,
                     const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
                     char detail[AGENT_DETAIL_SIZE]);
+/* Records an admitted connection's session now, however short it will be. It is idempotent. Returns NOT_FOUND if the
+ * program or the connection is unknown. */
+lapse_result programs_record(struct programs *programs, const char *id, const char *connection,
+                             struct lapse_error *error) LAPSE_MUST_USE;
 /* Records the program's confirmation that a connection is closed. It is idempotent. Returns NOT_FOUND if `id` is
  * unknown. */
 lapse_result programs_ended(struct programs *programs, const char *id, const char *connection,
