@@ -5,6 +5,9 @@
 //
 // Use [Agent.Middleware] for HTTP handlers, [Agent.Wrap] for connections, and [Agent.Begin] for other work.
 //
+// The audit log records a session individually if it is long or is terminated, or after [Session.Record]. Other sessions
+// are counted as uses of their grant.
+//
 // The package fails closed. If the agent exits or is silent for 5 seconds, all sessions are terminated. New sessions
 // are denied until those sessions are closed and the agent is reachable again.
 package lapse
@@ -37,6 +40,10 @@ const (
 	lockPort       = 7480 // A UDP port, on which no data is exchanged.
 	poolSize       = 32
 	maxResponse    = 16 << 10
+
+	batchVersion = 2                     // The version of the agent's protocol that introduced batches and deferred recording.
+	batchSize    = 200                   // This many session names fit into the 16 KiB that the agent accepts.
+	batchDelay   = 25 * time.Millisecond // How long a confirmation waits for others, unless a revocation needs it.
 )
 
 // ErrUnavailable is wrapped by every error that results from an unreachable or misconfigured agent.
@@ -73,11 +80,17 @@ type Agent struct {
 
 // A run is one registration of the program at the agent. It lasts as long as its event stream.
 type run struct {
-	id       string
-	lost     context.Context // Done when the event stream has closed.
-	sequence uint64
-	sessions map[string]*Session // Protected by Agent.mu, as is sequence.
-	open     sync.WaitGroup      // Counts the sessions that are open or whose confirmation is in progress.
+	id      string
+	version int             // The version of the agent's protocol, or 0 for an agent of release 0.5.0.
+	lost    context.Context // Done when the event stream has closed.
+	open    sync.WaitGroup  // Counts the sessions that are open or whose confirmation is in progress.
+	flush   chan struct{}   // Makes the next batch of confirmations leave without delay.
+
+	// Agent.mu protects the remaining fields.
+	sequence     uint64
+	sessions     map[string]*Session
+	closed       []string // The names of the closed sessions that are not in a batch yet.
+	isConfirming bool     // Agent.confirmBatches is running.
 }
 
 // Connect registers the program at the agent. It retries until it succeeds or ctx is done.
@@ -177,7 +190,7 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 	if err != nil {
 		return err
 	}
-	r := &run{id: greeting.Program, lost: lost, sessions: map[string]*Session{}}
+	r := &run{id: greeting.Program, version: greeting.Version, lost: lost, flush: make(chan struct{}, 1), sessions: map[string]*Session{}}
 	a.mu.Lock()
 	a.run = r
 	a.mu.Unlock()
@@ -209,14 +222,19 @@ func (a *Agent) dispatchEvents(r *run, stream *eventStream) error {
 		if err != nil {
 			return err
 		}
-		a.mu.Lock()
-		session := r.sessions[event.Connection]
-		a.mu.Unlock()
-		if session != nil {
-			go session.terminate(&TerminatedError{Reason: event.Reason, Detail: event.Detail})
-		} else {
-			go a.confirm(r, event.Connection) // The agent has allowed a check whose response was lost.
+		if event.Connection != "" {
+			event.Connections = []string{event.Connection}
 		}
+		a.mu.Lock()
+		for _, name := range event.Connections {
+			if session := r.sessions[name]; session != nil {
+				go session.terminate(&TerminatedError{Reason: event.Reason, Detail: event.Detail})
+			} else {
+				a.queueConfirmation(r, name) // The agent has allowed a check whose response was lost.
+			}
+		}
+		a.mu.Unlock()
+		r.requestFlush() // Some of the sessions may be closed already.
 	}
 }
 
@@ -229,13 +247,71 @@ func (a *Agent) terminateRun(r *run, reason string) {
 	}
 }
 
-// confirm reports that a session is closed. It retries until the agent has accepted the report or the run is over.
-func (a *Agent) confirm(r *run, name string) {
-	for ; r.lost.Err() == nil; sleep(r.lost, retryInterval) {
-		status, _, err := a.post(r, a.confirmations, "/v1/connections", map[string]string{"program": r.id, "ended": name})
-		if err == nil && status == http.StatusOK {
-			return
+// queueConfirmation schedules the report that a session is closed. The caller holds a.mu.
+func (a *Agent) queueConfirmation(r *run, name string) {
+	if r.version < batchVersion {
+		go a.confirm(r, name, []string{name})
+		return
+	}
+	r.closed = append(r.closed, name)
+	if !r.isConfirming {
+		r.isConfirming = true
+		go a.confirmBatches(r)
+	}
+}
+
+// confirmBatches confirms the queued sessions, one batch at a time, and returns when the queue is empty.
+func (a *Agent) confirmBatches(r *run) {
+	for hasMore := true; hasMore; {
+		delay := time.NewTimer(batchDelay)
+		select {
+		case <-delay.C:
+		case <-r.flush:
+			delay.Stop()
 		}
+		a.mu.Lock()
+		names := r.closed
+		r.closed = nil
+		a.mu.Unlock()
+		for ; len(names) > batchSize; names = names[batchSize:] {
+			a.confirm(r, names[:batchSize], names[:batchSize])
+		}
+		a.confirm(r, names, names)
+		a.mu.Lock()
+		hasMore = len(r.closed) > 0
+		r.isConfirming = hasMore
+		a.mu.Unlock()
+	}
+}
+
+// confirm reports that sessions are closed, and removes them from the run. ended is their names in the form that the
+// agent accepts. It retries until the agent has accepted the report or the run is over.
+func (a *Agent) confirm(r *run, ended any, names []string) {
+	for ; r.lost.Err() == nil; sleep(r.lost, retryInterval) {
+		status, _, err := a.post(r, a.confirmations, "/v1/connections", map[string]any{"program": r.id, "ended": ended})
+		if err == nil && status == http.StatusOK {
+			break
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, name := range names {
+		r.remove(name)
+	}
+}
+
+// remove removes a session, if the run has one with this name. The caller holds Agent.mu.
+func (r *run) remove(name string) {
+	if r.sessions[name] != nil {
+		delete(r.sessions, name)
+		r.open.Done()
+	}
+}
+
+func (r *run) requestFlush() {
+	select {
+	case r.flush <- struct{}{}:
+	default:
 	}
 }
 
@@ -259,9 +335,12 @@ func (a *Agent) post(r *run, pool *http.Transport, path string, message any) (st
 	return response.StatusCode, body, err
 }
 
-// An event is either the greeting, which has only Program, or a request to terminate a session.
+// An event is either the greeting, which has only Program and Version, or a request to terminate sessions.
 type event struct {
-	Program, Connection, Reason, Detail string
+	Program, Reason, Detail string
+	Version                 int
+	Connections             []string
+	Connection              string // Replaces Connections before batchVersion.
 }
 
 // An eventStream reads the agent's server-sent events.
@@ -273,7 +352,7 @@ type eventStream struct {
 
 // openStream opens the event stream. It calls cancel, which must cancel ctx, when the agent is silent.
 func (a *Agent) openStream(ctx context.Context, cancel func()) (*eventStream, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, a.url+"/v1/connections?program="+url.QueryEscape(a.config.Program), nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, a.url+"/v1/connections?version=2&program="+url.QueryEscape(a.config.Program), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -15,8 +15,8 @@ type Conn struct {
 	once    sync.Once
 }
 
-// Wrap checks a client's connection and starts a session for it. It completes the handshake of a *tls.Conn, and takes
-// the client's address and verified certificate from conn unless the request has them. On failure, it closes conn.
+// Wrap checks a client's connection and starts a recorded session for it. It completes the handshake of a *tls.Conn, and
+// takes the client's address and verified certificate from conn unless the request has them. On failure, it closes conn.
 //
 // Close the returned connection only after all work for the client has stopped, because that closes the session.
 func (a *Agent) Wrap(ctx context.Context, conn net.Conn, request Request) (*Conn, error) {
@@ -37,7 +37,12 @@ func (a *Agent) Wrap(ctx context.Context, conn net.Conn, request Request) (*Conn
 		return nil, err
 	}
 	session.Attach(conn)
-	return &Conn{Conn: conn, session: session, release: func() { session.Close() }}, nil
+	wrapped := &Conn{Conn: conn, session: session, release: func() { session.Close() }}
+	if err := session.Record(); err != nil {
+		wrapped.Close()
+		return nil, err
+	}
+	return wrapped, nil
 }
 
 // addPeer fills in the address and the certificate if they are missing. state may be nil.

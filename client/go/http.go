@@ -26,7 +26,7 @@ func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 //
 // When the session is terminated, the middleware resets the client's connection and cancels the request's context.
 // With HTTP/2, this also fails the connection's other requests. The session is closed when the handler has returned
-// and, if the handler has hijacked the connection, has closed it.
+// and, if the handler has hijacked the connection, has closed it. Hijacking makes the session recorded.
 //
 // A denied request receives status 401 or 403. The status is 503 while the agent is unavailable.
 // An upgrade to a protocol other than WebSocket is denied, because the requests inside such a tunnel would not be checked.
@@ -106,6 +106,9 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	hijacker, ok := w.ResponseWriter.(http.Hijacker)
 	if !ok {
 		return nil, nil, http.ErrNotSupported
+	}
+	if err := w.session.Record(); err != nil {
+		return nil, nil, err
 	}
 	conn, buffered, err := hijacker.Hijack()
 	if err != nil {

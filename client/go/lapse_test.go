@@ -172,6 +172,46 @@ func TestHijackedConnectionOutlivesHandler(t *testing.T) {
 	}
 }
 
+func TestOnlyUpgradedRequestIsRecordedAndAllAreTerminated(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	var open atomic.Int32
+	for i := 0; i < 450; i++ { // These sessions need three batches.
+		session, err := f.agent.Begin(context.Background(), f.request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		open.Add(1)
+		go func() {
+			<-session.Context().Done()
+			open.Add(-1)
+			session.Close()
+		}()
+	}
+	server := f.newServer(f.request, func(w http.ResponseWriter, r *http.Request) {
+		conn, _, _ := w.(http.Hijacker).Hijack()
+		defer conn.Close()
+		io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\n\r\n")
+		<-r.Context().Done()
+	})
+	server.Start()
+	defer f.get(server, "").Body.Close()
+	var recorded int
+	eventually(func() bool {
+		output, _ := f.cli("operator", "sessions")
+		recorded = strings.Count(output, f.program+": ")
+		return recorded > 0
+	})
+	if recorded != 1 {
+		t.Errorf("%d sessions are recorded, want 1", recorded)
+	}
+	f.cli("oncall", "revoke", f.grant, "--reason", "laptop lost")
+	f.waitEnforced()
+	if n := open.Load(); n != 0 {
+		t.Errorf("%d sessions are open after a successful revocation", n)
+	}
+}
+
 func TestTokenIdentifiesClient(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

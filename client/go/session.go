@@ -101,6 +101,9 @@ func (a *Agent) Begin(ctx context.Context, request Request) (*Session, error) {
 
 // register adds a session to the current run, and returns false if there is none.
 func (a *Agent) register(s *Session, address string) bool {
+	if net.ParseIP(address) == nil {
+		address = "" // The agent denies the request. batchSize relies on short names.
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if s.run = a.run; s.run == nil {
@@ -167,6 +170,22 @@ func (s *Session) Attach(conn net.Conn) {
 	s.conns = append(s.conns, conn)
 }
 
+// Record makes the agent record the session in the audit log, however short it is. Call it before starting work that
+// must be audited individually, and abandon that work on failure. The error wraps ErrUnavailable.
+func (s *Session) Record() error {
+	if s.run.version < batchVersion {
+		return nil // This agent records all sessions.
+	}
+	status, body, err := s.agent.post(s.run, s.agent.checks, "/v1/connections", map[string]string{"program": s.run.id, "record": s.name})
+	if err != nil {
+		return fmt.Errorf("%w: %v", ErrUnavailable, err)
+	}
+	if status != http.StatusOK {
+		return fmt.Errorf("%w: status %d: %s", ErrUnavailable, status, strings.TrimSpace(string(body)))
+	}
+	return nil
+}
+
 // Close confirms that all work of the session has stopped. A revocation waits up to 3 seconds for this call, and then
 // reports an exposure. Close does not wait for the agent, and further calls have no effect. It always returns nil.
 func (s *Session) Close() error {
@@ -182,15 +201,16 @@ func (s *Session) release(needsConfirmation bool) {
 	}
 	s.closed, s.conns = true, nil
 	s.cancel()
-	go func() {
-		if needsConfirmation {
-			s.agent.confirm(s.run, s.name)
-		}
-		s.agent.mu.Lock()
-		defer s.agent.mu.Unlock()
-		delete(s.run.sessions, s.name)
-		s.run.open.Done()
-	}()
+	s.agent.mu.Lock()
+	defer s.agent.mu.Unlock()
+	if !needsConfirmation {
+		s.run.remove(s.name)
+		return
+	}
+	s.agent.queueConfirmation(s.run, s.name)
+	if s.err != nil {
+		s.run.requestFlush()
+	}
 }
 
 func (s *Session) terminate(err *TerminatedError) {

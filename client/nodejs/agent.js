@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import dgram from "node:dgram";
 import { once } from "node:events";
 import http from "node:http";
+import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { DeniedError, Session, UnavailableError, terminate } from "./session.js";
@@ -13,6 +14,10 @@ const REQUEST_TIMEOUT_MS = 15000; // A check can wait for the cluster, if its gr
 const IDLE_TIMEOUT_MS = 5000; // Shorter than the agent's, so that the agent never closes a pooled connection.
 const RETRY_INTERVAL_MS = 200;
 const POOL_SIZE = 32;
+const BATCH_VERSION = 2; // The version of the agent's protocol that introduced batches and deferred recording.
+const BATCH_SIZE = 200; // This many session names fit into the 16 KiB that the agent accepts.
+const BATCH_DELAY_MS = 25; // How long a confirmation waits for others, unless a revocation needs it.
+const ADDRESS_LENGTH_MAX = 45;
 const LOCK_PORT = 7480; // A UDP port, on which no data is exchanged.
 
 export const reportError = Symbol("reportError");
@@ -78,11 +83,15 @@ async function* readEvents(response) {
 
 class Run {
   id;
+  isBatched = false; // False for an agent of release 0.5.0.
   isLost = false;
   sessions = new Map(); // The sessions that are open or whose confirmation is in progress, by name.
   #target;
   #sequence = 0;
   #onDrained;
+  #closed = []; // The names of the closed sessions that are not in a batch yet.
+  #batchTimer;
+  #isFlushing = false;
   // Each kind of request has its own pool, so that a confirmation never waits behind a slow check.
   #checks = new http.Agent({ keepAlive: true, maxSockets: POOL_SIZE, timeout: IDLE_TIMEOUT_MS });
   #confirmations = new http.Agent({ keepAlive: true, maxSockets: POOL_SIZE, timeout: IDLE_TIMEOUT_MS });
@@ -92,8 +101,15 @@ class Run {
   }
 
   async begin(access) {
-    const name = `${access.address ?? ""} #${++this.#sequence}`.trim();
-    const session = new Session(() => this.confirm(name));
+    const address = isIP(access.address) ? access.address.slice(0, ADDRESS_LENGTH_MAX) : "";
+    const name = `${address} #${++this.#sequence}`.trim();
+    const session = new Session({
+      onRecord: () => this.#record(name),
+      onClose: () => {
+        this.queueConfirmation(name);
+        if (session.signal.aborted) this.flush();
+      },
+    });
     // Register the session first, because its termination can arrive before the response to the check.
     this.sessions.set(name, session);
     let decision;
@@ -114,17 +130,23 @@ class Run {
     return Object.assign(session, { subject: decision.subject, grant: decision.grant });
   }
 
-  // Reports that a session is closed. Retries until the agent has accepted the report or the run is over.
-  async confirm(name) {
-    while (!this.isLost) {
-      const response = await this.#post(this.#confirmations, "/v1/connections", {
-        program: this.id,
-        ended: name,
-      }).catch(() => {});
-      if (response?.status === 200) break;
-      await sleep(RETRY_INTERVAL_MS);
-    }
-    this.#remove(name);
+  // Schedules the report that a session is closed.
+  queueConfirmation(name) {
+    if (!this.isBatched) return void this.#confirm(name);
+    this.#closed.push(name);
+    this.#batchTimer ??= setTimeout(() => this.flush(), BATCH_DELAY_MS);
+  }
+
+  // Confirms the queued sessions, together with those that close in the same iteration of the event loop.
+  flush() {
+    if (this.#isFlushing) return;
+    this.#isFlushing = true;
+    setImmediate(() => {
+      clearTimeout(this.#batchTimer);
+      this.#batchTimer = undefined;
+      this.#isFlushing = false;
+      while (this.#closed.length > 0) this.#confirm(this.#closed.splice(0, BATCH_SIZE));
+    });
   }
 
   // Terminates all sessions, and resolves when they are closed.
@@ -137,6 +159,27 @@ class Run {
     this.isLost = true;
     this.#checks.destroy();
     this.#confirmations.destroy();
+  }
+
+  // Reports that one session or an array of sessions is closed. Retries until the agent has accepted the report or the run is over.
+  async #confirm(ended) {
+    while (!this.isLost) {
+      const message = { program: this.id, ended };
+      const response = await this.#post(this.#confirmations, "/v1/connections", message).catch(() => {});
+      if (response?.status === 200) break;
+      await sleep(RETRY_INTERVAL_MS);
+    }
+    for (const name of [ended].flat()) this.#remove(name);
+  }
+
+  async #record(name) {
+    if (!this.isBatched) return; // This agent records all sessions.
+    try {
+      const { status, body } = await this.#post(this.#checks, "/v1/connections", { program: this.id, record: name });
+      if (status !== 200) throw new Error(`status ${status}: ${body}`);
+    } catch (cause) {
+      throw new UnavailableError(`cannot record the session: ${cause.message}`, { cause });
+    }
   }
 
   #remove(name) {
@@ -221,7 +264,7 @@ class Agent {
       ...target,
       agent: false,
       timeout: SILENCE_TIMEOUT_MS,
-      path: `/v1/connections?program=${encodeURIComponent(program)}`,
+      path: `/v1/connections?version=2&program=${encodeURIComponent(program)}`,
     });
     const error = await new Promise((resolve) => {
       const fail = (error) => {
@@ -252,17 +295,22 @@ class Agent {
   // Terminates each session that the stream names. Rejects with the error that closed the stream.
   async #dispatchEvents(run, response) {
     if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}: ${await readBody(response)}`);
-    for await (const { program, connection, reason, detail } of readEvents(response)) {
+    for await (const { program, version, connection, connections = [connection], reason, detail } of readEvents(
+      response,
+    )) {
       if (run.isLost) break;
       if (program) {
         run.id = program;
+        run.isBatched = version >= BATCH_VERSION;
         this.#run = run;
         this.#options.onRegistered();
-      } else if (run.sessions.has(connection)) {
-        run.sessions.get(connection)[terminate](reason, detail);
-      } else {
-        run.confirm(connection); // The agent has allowed a check whose response was lost.
+        continue;
       }
+      for (const name of connections) {
+        if (run.sessions.has(name)) run.sessions.get(name)[terminate](reason, detail);
+        else run.queueConfirmation(name); // The agent has allowed a check whose response was lost.
+      }
+      run.flush(); // Some of the sessions may be closed already.
     }
     throw new Error("the agent closed the event stream");
   }

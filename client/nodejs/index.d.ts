@@ -62,6 +62,11 @@ export interface Session {
    */
   attach<T extends Socket>(socket: T): T;
   /**
+   * Makes the agent record the session in the audit log. Otherwise, a short session that is not terminated is only counted as a
+   * use of its grant. protectUpgrades and protectConnections call this method. Rejects with an UnavailableError.
+   */
+  record(): Promise<void>;
+  /**
    * Confirms that all work of the session has stopped. A revocation waits up to 3 seconds for this call, and then reports an
    * exposure. Further calls have no effect.
    */

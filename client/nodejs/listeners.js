@@ -95,7 +95,9 @@ async function serve(agent, socket, { messages, describe, handle, deny }) {
   let session;
   try {
     session = await agent.begin(await describe());
+    if (!messages) await session.record(); // The session is a whole connection, not a request.
   } catch (error) {
+    session?.close();
     const denial = denialOf(error);
     if (denial.status === 500) agent[reportError](error);
     return deny(denial);

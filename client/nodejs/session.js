@@ -43,9 +43,11 @@ export class Session {
   grant;
   #controller = new AbortController();
   #sockets = [];
+  #onRecord;
   #onClose; // Undefined once the session is closed.
 
-  constructor(onClose) {
+  constructor({ onRecord, onClose }) {
+    this.#onRecord = onRecord;
     this.#onClose = onClose;
   }
 
@@ -57,6 +59,10 @@ export class Session {
     if (this.signal.aborted || !this.#onClose) reset(socket);
     else this.#sockets.push(socket);
     return socket;
+  }
+
+  record() {
+    return this.#onRecord();
   }
 
   close() {

@@ -92,6 +92,8 @@ class AgentCase(test_programs.ProgramsCase, unittest.TestCase):
         (cls.agent_port,) = free_ports(1)
         config, address = cls.write_agent_config(), f"unix:{cls.cluster.dir}/agent.sock"
         config.write_text(config.read_text().replace(f"listen = 127.0.0.1:{cls.agent_port}", f"listen = {address}"))
+        with config.open("a") as file:
+            file.write("record-after-ms = 60000\n")  # A request stays short, however busy the machine is.
         cls.agent = Process("agent", cls.cluster.dir, LAPSE, "agent", "--config", config).start()
         cls.addClassCleanup(cls.agent.stop)
         cls.environment = cls.cluster.environment("proxy1") | {

@@ -70,6 +70,23 @@ test("an upgraded connection is closed before the revocation returns", () =>
     assert.match((await send(port, UPGRADE))[1], /^HTTP\/1.1 403 Forbidden\r\n/);
   }));
 
+test("only an upgraded request is recorded, and all requests are terminated", () =>
+  withFixture(async ({ agent, program, access, grant, revoke, listen }) => {
+    const sessions = await Promise.all(Array.from({ length: 450 }, () => agent.begin(access))); // They need three batches.
+    for (const session of sessions) session.signal.onabort = () => session.close();
+    const listener = protectUpgrades(agent, access, (request, socket) => socket.write("ready"));
+    await send(await listen(http.createServer().on("upgrade", listener)), UPGRADE);
+    let recorded;
+    await eventually(async () => {
+      recorded = (await lapse("operator", "sessions")).output.split(`${program}: `).length - 1;
+      return recorded > 0;
+    });
+    assert.equal(recorded, 1);
+    await revoke();
+    await eventually(async () => (await lapse("oncall", "barrier", grant)).code === 0);
+    assert(sessions.every((session) => session.signal.aborted));
+  }));
+
 test("a TLS connection is reset", () =>
   withFixture(async ({ agent, access, revoke, listen }) => {
     const port = await listen(
