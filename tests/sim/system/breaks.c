@@ -158,11 +158,24 @@ WRAP(uint32_t, store_objects_count, (const struct store *store, enum object_kind
     return __real_store_objects_count(store, kind, start) + extra;
 }
 
+WRAP(bool, exposures_are_full, (const struct store *store, struct slice principal))
+{
+    inflates_count = feature_is_enabled(WITH_LOW_LIMITS) && exposure_at(store, 0) != NULL;
+    return __real_exposures_are_full(store, principal);
+}
+
+static bool has_recorded_sessions(const struct store *store, const struct random_id *instance)
+{
+    return points_at(&store->points, points_find(&store->points, instance))->sessions > 0;
+}
+
 WRAP(void, exposure_open, (struct apply * apply, const struct exposure *exposure))
 {
     struct exposure changed = *exposure;
     if ((is_broken(BREAK_LIMIT_DROP) && store_exposures_open(apply->store) >= LOW_EXPOSURES) ||
         (is_broken(BREAK_ABSENCE) && exposure->kind == EXPOSURE_ABSENT) ||
+        (is_broken(BREAK_ABSENCE_UNRECORDED) && exposure->kind == EXPOSURE_ABSENT &&
+         !has_recorded_sessions(apply->store, &exposure->instance)) ||
         (is_broken(BREAK_RESTORE_EXPOSURE) && exposure->kind == EXPOSURE_RESTORE))
         return;
     if (is_broken(BREAK_MAX_WORK) && exposure->attest_ms != 0)
@@ -341,6 +354,12 @@ WRAP(bool, guard_exposures_start_scan, (struct guard_exposures * exposures, uint
         exposures->scan.verified = exposures->scan.phase == SCAN_IDLE ? received : exposures->scan.verified;
     }
     return !is_broken(BREAK_NO_SCAN) && __real_guard_exposures_start_scan(exposures, received);
+}
+
+WRAP(void, session_report_deferred, (struct guard_sessions * sessions, struct lapse_guard_session *session))
+{
+    if (!is_broken(BREAK_DEFERRED) || atomic_load(&session->until_ms) != 0)
+        __real_session_report_deferred(sessions, session);
 }
 
 WRAP(void, session_reports_requeue, (struct guard_sessions * sessions))

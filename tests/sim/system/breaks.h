@@ -38,6 +38,8 @@
     X(BREAK_CONFIRM_EARLY, "confirm-early", "E2: a guard confirms before its report is committed")                     \
     X(BREAK_ABSENCE, "absence", "E3: the end of an instance opens no exposure")                                        \
     X(BREAK_ABSENCE_ENDED, "absence-ended", "E3: the exposure of an absent instance omits grants that have ended")     \
+    X(BREAK_ABSENCE_UNRECORDED, "absence-unrecorded",                                                                  \
+      "E3: the end of an instance without recorded sessions opens no exposure")                                        \
     X(BREAK_ENDS_PROXY, "ends-proxy", "E3: the expiry of a proxy's lease counts as the end of its statements")         \
     X(BREAK_RESTORE_EXPOSURE, "restore-exposure", "E3: a restore opens no exposure")                                   \
     X(BREAK_SCAN_LOCATION, "scan-location", "E4: a scan of another location counts as evidence")                       \
@@ -54,6 +56,7 @@
     X(BREAK_LINKED, "linked", "E7: a failed barrier ignores the exposures that were opened after it completed")        \
     X(BREAK_BLAME, "blame", "E7: each exposure in a command's scope fails the command")                                \
     X(BREAK_CHECK_ONLY, "check-only", "E7: a check-only point counts as enforcement")                                  \
+    X(BREAK_DEFERRED, "deferred", "G9: a guard does not record a deferred session when it terminates it")              \
     X(BREAK_SESSION_ACK, "session-ack", "E8: a guard forgets a session report before it is committed")
 
 #define BREAK_IDENTIFIER(identifier, name, description) identifier,

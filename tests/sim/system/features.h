@@ -67,6 +67,7 @@
     X(WITH_LOCATION_CHANGES, "location-changes", 25)                                                                   \
     X(WITH_ID_CHANGES, "id-changes", 20)                                                                               \
     X(WITH_BURSTS, "bursts", 4)                                                                                        \
+    X(WITH_DEFERRED_SESSIONS, "deferred-sessions", 40)                                                                 \
     X(WITH_MAX_WORK, "max-work", 40)                                                                                   \
     X(WITH_KEPT_SESSIONS, "kept-sessions", 40)                                                                         \
     X(WITH_LONG_OUTAGES, "long-outages", 50)                                                                           \

@@ -26,6 +26,7 @@ system_tests = {
                                             '--without', 'faults,rollback,far-regions,transient-points,five-nodes,reported-failures,checker'],
   'sim G5 delayed reports': ['--first', '9001', '--seeds', '10', '--with', 'delayed-reports,stuck-sessions,reported-failures',
                              '--without', 'faults,restore,rollback,far-regions,transient-points,bursts,five-nodes'],
+  'sim G5 unrecorded sessions at a crash': ['--first', '12001', '--seeds', '15', '--with', 'deferred-sessions,point-kill', short_runs],
   'sim false hints deny no access': ['--first', '10001', '--seeds', '12', '--with', 'false-hints',
                                      '--without', 'faults,restore,rollback,far-regions,transient-points,bursts'],
   'sim G5 with lost, late and false hints': ['--first', '11001', '--seeds', '12', '--with', 'false-hints,lost-hints,node-pause,node-partition', short_runs],
@@ -86,6 +87,7 @@ system_breaks = {
   'confirm-early': [stuck_runs, '--with', 'reported-failures'],
   'absence': [exposure_runs, '--with', 'point-kill'],
   'absence-ended': [exposure_runs, '--with', 'point-partition,short-grants'],
+  'absence-unrecorded': [exposure_runs, '--with', 'point-kill,deferred-sessions'],
   'ends-proxy': [exposure_runs, '--with', 'point-pause'],
   'restore-exposure': ['--with', 'restore,stuck-sessions,lock-subject,offboard,bulk-revoke', '--without', 'faults,rollback,long-leases',
                        '--without', 'far-regions,transient-points,bursts,five-nodes,many-derived-grants,low-limits,checker'],
@@ -102,6 +104,7 @@ system_breaks = {
   'linked': [exposure_runs, '--with', 'stuck-sessions,point-partition'],
   'blame': [stuck_runs, '--with', 'lock-subject'],
   'check-only': [small_runs, '--with', 'checker'],
+  'deferred': [exposure_runs, '--with', 'deferred-sessions', '--without', 'faults'],
   'session-ack': [exposure_runs, '--with', 'node-partition'],
 }
 foreach name, arguments : system_breaks

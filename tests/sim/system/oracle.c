@@ -310,6 +310,18 @@ static bool must_be_audited(const struct known_session *session)
             !faults_occurred(obstacles, instance->point, instance->ended_us - 10 * SECOND, instance->ended_us));
 }
 
+/* Returns whether a deferred session may have no record, because it has been short so far and was not terminated. */
+static bool may_be_unrecorded(const struct known_session *session)
+{
+    if (!session->is_deferred || session->is_terminated || session->is_abandoned)
+        return false;
+    /* Allow for the drift of the point's clock, and for the time that the report of an open session needs. */
+    const int64_t delay_us = RECORD_AFTER_MS * MILLISECOND * 102 / 100;
+    if (session->handle == NULL)
+        return session->released_us - session->started_us < delay_us;
+    return min_i64(sim_now_us() - 5 * SECOND, session->instance->ended_us) - session->started_us < delay_us;
+}
+
 void oracle_check_audit(struct lapse_client *auditor)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_SESSION_STARTED, LAPSE_EVENT_SESSION_ENDED};
@@ -333,6 +345,11 @@ void oracle_check_audit(struct lapse_client *auditor)
 
     for (uint32_t i = 0; i < world.n_sessions; i++) {
         const struct known_session *session = world.sessions[i];
+        if (session->instance != NULL && !session->has_start_record && may_be_unrecorded(session)) {
+            const bool has_crashed = session->instance->ended_us != FOREVER && !session->instance->has_exited_cleanly;
+            oracle_count(has_crashed && session->handle != NULL ? COUNT_UNRECORDED_AT_CRASH : COUNT_UNRECORDED);
+            continue;
+        }
         if (!must_be_audited(session))
             continue;
         if (session->has_start_record && (session->has_end_record || session->handle != NULL))

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "base/minmax.h"
+#include "client/lib/guard/deferred_sessions.h"
 #include "client/lib/guard/guard_internal.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/breaks.h"
@@ -172,6 +173,7 @@ static void release_session(struct known_session *session, const struct lapse_gu
     if (instance->guard == NULL)
         return;
     session->handle = NULL;
+    session->released_us = sim_now_us();
     session->is_abandoned = end->failure != NULL || end->tool_call_outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     sim_trace("%s %s", session->is_abandoned ? "abandons" : "releases", session->description);
     instance->guard_calls++;
@@ -230,7 +232,10 @@ static void run_session(void *arg)
 static bool begin_session(struct instance *instance, struct access *access, bool requires_grant)
 {
     struct known_session *session = mem_alloc(sizeof *session);
-    *session = (struct known_session){.access = access, .instance = instance};
+    *session = (struct known_session){.access = access,
+                                      .instance = instance,
+                                      .is_deferred = feature_is_enabled(WITH_DEFERRED_SESSIONS) &&
+                                                     instance->point->kind == POINT_AGENT};
     CHECK(world.n_sessions < SESSIONS_MAX);
     (void)snprintf(session->description, NAME_SIZE, ACCESS_PREFIX "%u.%u", access->number, world.n_sessions);
     world.sessions[world.n_sessions++] = session;
@@ -240,11 +245,14 @@ static bool begin_session(struct instance *instance, struct access *access, bool
                                                         .data = session,
                                                         .pinned = instance->point->kind == POINT_PROVISIONER};
     struct lapse_guard_decision decision;
-    if (!lapse_is_ok(lapse_guard_session_begin(instance->guard, &options, &decision, &session->handle, NULL)) ||
+    const uint32_t delay_ms = session->is_deferred ? RECORD_AFTER_MS : 0;
+    if (!lapse_is_ok(
+            guard_session_begin_deferred(instance->guard, &options, delay_ms, &decision, &session->handle, NULL)) ||
         !decision.permit) {
         session->instance = NULL;
         return false;
     }
+    session->started_us = sim_now_us();
     session->previous = access->session;
     access->session = session;
     access->grant = history_find_grant(decision.grant);
@@ -350,7 +358,7 @@ static void on_terminate_session(void *arg, struct lapse_guard_session *handle,
     sim_trace("must end %s: %s", session->description, ending->reason);
     if (strcmp(ending->reason, "STALE") == 0)
         oracle_check_stale_termination(session);
-    session->must_end = true;
+    session->must_end = session->is_terminated = true;
     thread_wake_all(&session->access->changed);
 }
 

@@ -6,6 +6,8 @@
 #include "tests/sim/system/world.h"
 
 #define TRANSIENT_AREA "pods/"
+/* The delay of deferred sessions. */
+#define RECORD_AFTER_MS 5000
 
 /* Draws world.points and starts each of them. */
 void points_create(void);

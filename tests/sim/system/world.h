@@ -152,10 +152,13 @@ struct known_session {
     char description[NAME_SIZE];
     struct access *access;
     struct instance *instance;
-    struct known_session *previous;        /* The same access's earlier session, or NULL. */
-    struct lapse_guard_session *handle;    /* NULL after the instance has released it. */
-    bool must_end;                         /* The guard has requested its termination, or the instance is stopping. */
-    bool is_abandoned;                     /* The instance has released it without verifying its termination. */
+    struct known_session *previous;     /* The same access's earlier session, or NULL. */
+    struct lapse_guard_session *handle; /* NULL after the instance has released it. */
+    bool must_end;                      /* The guard has requested its termination, or the instance is stopping. */
+    bool is_abandoned;                  /* The instance has released it without verifying its termination. */
+    bool is_terminated;                 /* The guard has requested its termination. */
+    bool is_deferred;                   /* The guard records it only after RECORD_AFTER_MS, or if it is terminated. */
+    int64_t started_us, released_us;    /* `released_us` is valid once `handle` is NULL. */
     bool has_start_record, has_end_record; /* Whether the audit log has the session's start and end. */
 };
 
