@@ -316,10 +316,6 @@ lapse_result exposures_apply_report(struct apply *apply)
                                                               !report.truncated && range.first == range.end);
     if (apply->outcome->repeated)
         apply->outcome->revision = store->revision;
-    /* Barriers have skipped the instance, so it must first account for the sessions that they affect (P10). */
-    else if (reporter.point.synchronizing || report.revision < reporter.point.activation_revision)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the report predates the activation of this enforcement point instance; send a new report");
     if (apply->outcome->repeated || !apply_acts(apply, result))
         return result;
     digest_sub(&store->sum, point_digest(point, store->strings.chunks));
@@ -334,7 +330,9 @@ lapse_result exposures_apply_report(struct apply *apply)
         has_overflowed |= !record_session(apply, &reporter, &session);
     if (report.truncated || has_overflowed)
         record_truncation(apply, &reporter, report.version > committed);
-    if (!reporter.point.fenced)
+    /* A report from before the activation does not account for the barriers that have skipped the instance (P10). */
+    if (!reporter.point.fenced && !reporter.point.synchronizing &&
+        report.revision >= reporter.point.activation_revision)
         resolve_by_report(apply, &reporter, &report, has_overflowed);
     return result;
 }
@@ -447,17 +445,19 @@ static void await_evidence(const struct apply *apply, const struct reporter *rep
         exposure->locations = reporter->point.locations;
 }
 
+/* Returns true if the exposures of earlier instances cover all sessions of an ending instance, because it has never had
+ * a lease. An instance that was synchronizing in a restored backup may have been activated since. */
+static bool has_admitted_nothing(const struct store *store, const struct point *point)
+{
+    struct epoch_start start;
+    return point->synchronizing && !(store_epoch_start(store, &start) && point->revision <= start.revision);
+}
+
 void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end, uint64_t confirmed)
 {
     struct store *store = apply->store;
     const struct reporter reporter = read_reporter(store, point);
     const uint64_t revision = store->revision;
-    /* A synchronizing instance has never had a lease, unless it was activated after a backup that was restored. Its
-     * process can still report that it leaves the sessions of an earlier instance open. */
-    struct epoch_start start;
-    if (reporter.point.synchronizing && end != POINT_END_LEFT_OPEN &&
-        !(store_epoch_start(store, &start) && reporter.point.revision <= start.revision))
-        return;
     /* A departing point's claim that it has no open sessions is not trusted if the point or its principal is locked, or
      * has lost its role. */
     if (end == POINT_END_LEFT && (locks_of_point(store, reporter.point.id, apply->now_ms) != NULL ||
@@ -465,8 +465,10 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
         end = POINT_END_FENCED;
     const bool leaves_work = point_leaves_open(reporter.point.termination, end);
     uint32_t i;
+    const bool is_truncated = find_own(store, &reporter, EXPOSURE_TRUNCATED, &i);
+    const bool has_unlisted_sessions = is_truncated || end == POINT_END_LEFT_OPEN;
 
-    if (leaves_work) {
+    if (leaves_work && (has_unlisted_sessions || !has_admitted_nothing(store, &reporter.point))) {
         struct exposure exposure = new_exposure(apply, &reporter, EXPOSURE_ABSENT, describe_end(end));
         struct usable_grants usable = {.store = store};
         exposure.until_ms = apply->now_ms;
@@ -481,8 +483,7 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
             usable.after_revision = confirmed > reporter.point.revision ? confirmed : reporter.point.revision;
         }
         buf_init(&usable.grants, LIMIT_OBJECT_BYTES);
-        const bool is_unknown =
-            find_own(store, &reporter, EXPOSURE_TRUNCATED, &i) || may_miss_grants(store, point, usable.after_revision);
+        const bool is_unknown = is_truncated || may_miss_grants(store, point, usable.after_revision);
         exposure.grants_dropped = is_unknown && exposure.kind == EXPOSURE_ABSENT;
         exposure.widened =
             is_unknown || !index_visit_scope(store, exposure.scope, LIMIT_EXPOSURE_SCAN, add_if_usable, &usable);

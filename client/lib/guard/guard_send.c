@@ -187,7 +187,9 @@ static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_exposures *exposures = &guard->sessions.exposures;
     const uint64_t settled = guard_sessions_settled(&guard->sessions);
-    const int64_t due_us = can_confirm(guard) ? guard_exposures_due_us(exposures, settled) : INT64_MAX;
+    /* A new instance reports at once, because its snapshot can take minutes. Until then, `settled` is 0. */
+    const bool may_report = can_confirm(guard) || !guard->state.complete;
+    const int64_t due_us = may_report ? guard_exposures_due_us(exposures, settled) : INT64_MAX;
     if (due_us > now_us || guard->tokens <= 0)
         return max_i64(due_us, now_us + 1000);
     struct message message;

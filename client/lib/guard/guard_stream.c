@@ -289,7 +289,10 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
         stream->ping_due_us = min_i64(stream->ping_due_us, now_us + max_i64(part_us, PING_RETRY_US));
     }
     pthread_mutex_lock(&guard->lock);
-    guard->sessions.has_had_lease = guard->state.valid_until_us != 0;
+    if (!guard->sessions.has_had_lease && guard->state.valid_until_us != 0) {
+        guard->sessions.has_had_lease = true;
+        guard_request_evidence(guard, false); /* The reports from before the activation have resolved nothing (P10). */
+    }
     if (guard->state.time_us != 0) {
         guard->clock.time_us = guard->state.time_us;
         guard->clock.at_us = guard->state.time_at_us;

@@ -374,7 +374,37 @@ Test(guard_exposures, G5_a_new_instance_reports_the_sessions_of_its_process_befo
     expect_arr_eq(messages.registrations[0].process, messages.registrations[1].process, 16);
     SET(f.edge, holds_reports, false);
     fake_edge_cut(f.node);
-    wait_confirmed(&f, messages.report.revision);
+    wait_confirmed(&f, messages.received);
+    end(&f);
+}
+
+Test(guard_exposures, G5_a_new_instance_reports_abandoned_work_before_its_snapshot_is_complete)
+{
+    struct fixture f;
+    begin_point(&f, 60000);
+    struct lapse_guard_session *session = start_session(&f);
+    (void)revoke_grant(&f, 1);
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    SET(f.edge, holds_snapshots, true);
+    fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED);
+    WAIT_UNTIL(status_of(&f).registrations == 2);
+    lapse_guard_session_close(session, &failed);
+    WAIT_FOR(f.edge, f.edge->messages.n_abandoned == 1);
+    expect_eq(f.edge->messages.report.revision, 0, "the report is no evidence about any revision");
+    end(&f);
+}
+
+Test(guard_exposures, a_report_follows_the_first_lease_because_earlier_reports_resolve_nothing)
+{
+    struct fixture f;
+    prepare(&f);
+    f.options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
+    SET(f.edge, mute, true);
+    open_guard(&f);
+    WAIT_FOR(f.edge, f.edge->messages.n_reports > 0);
+    const uint64_t activation = wait_until_synchronized(&f).received;
+    SET(f.edge, mute, false);
+    WAIT_FOR(f.edge, f.edge->messages.report.revision >= activation);
     end(&f);
 }
 

@@ -134,15 +134,37 @@ Test(store_points, G5_an_instance_resolves_no_exposure_until_it_has_received_its
     fixture_must(store, points_end(1, POINT_END_LEASE_EXPIRED), T0);
     struct exposure_report report = {.version = 1,
                                      .revision = fixture_must(store, register_synchronizing(2), T0).revision};
-    expect_eq(fixture_apply(store, fixture_report(2, report, NULL, 0), T0).error.code, LAPSE_FAILED_PRECONDITION);
+    fixture_must(store, fixture_report(2, report, NULL, 0), T0);
     const uint64_t barrier = points_revoke(store, 1);
     const uint64_t activated = fixture_must(store, fixture_activate_point(2), T0).revision;
-    expect_eq(fixture_apply(store, fixture_report(2, report, NULL, 0), T0).error.code, LAPSE_FAILED_PRECONDITION);
+    fixture_must(store, fixture_report(2, report, NULL, 0), T0);
     expect_eq(points_barrier(store, barrier).outcome, OUTCOME_NOT_ENDED);
     report.revision = activated;
     fixture_must(store, fixture_report(2, report, NULL, 0), T0);
     expect_eq(points_barrier(store, barrier).outcome, OUTCOME_ENFORCED);
     points_finish(store);
+}
+
+Test(store_points, G5_the_sessions_that_a_synchronizing_instance_reports_stay_exposed_after_its_end)
+{
+    for (int kind = 0; kind < 3; kind++) {
+        struct store *store = fixture_store(NULL);
+        points_activate(store, 1);
+        struct unverified_session session = fixture_unverified(1, 1);
+        session.abandoned = kind == 1;
+        const struct exposure_report report = {.version = 2, .truncated = kind == 2};
+        fixture_must(store, register_synchronizing(1), T0);
+        fixture_must(store, fixture_report(1, report, &session, !report.truncated), T0);
+        fixture_must(store, points_end(1, POINT_END_LEASE_EXPIRED), T0);
+        const uint64_t barrier = points_revoke(store, 1);
+        expect_neq(points_barrier(store, barrier).outcome, OUTCOME_ENFORCED, "kind %d", kind);
+
+        fixture_must(store, register_synchronizing(2), T0);
+        const uint64_t activated = fixture_must(store, fixture_activate_point(2), T0).revision;
+        fixture_must(store, fixture_report(2, (struct exposure_report){1, activated}, NULL, 0), T0);
+        expect_eq(points_barrier(store, barrier).outcome == OUTCOME_ENFORCED, !session.abandoned, "kind %d", kind);
+        points_finish(store);
+    }
 }
 
 Test(store_points, G5_a_synchronizing_instance_that_leaves_sessions_open_has_an_exposure)
