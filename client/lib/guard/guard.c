@@ -456,19 +456,27 @@ static void run_iteration_task(struct client_task *task)
 
 /* --- Moving sessions to another grant ----------------------------------------------------------------------------- */
 
+bool guard_may_move(const struct lapse_guard *guard, struct grant_id from, struct grant_id to)
+{
+    return guard->sessions.has_had_lease || guard_cache_extends(guard->cache, to, from);
+}
+
 /* Finds another cached grant under which the session can continue. The search needs no contact with the cluster, just
  * as a session continues under its own grant without contact. A session with a token never moves, because a token
  * belongs to one grant. */
 static bool find_grant(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant)
 {
     const struct lapse_guard *guard = arg;
-    if (query->token_sha256.len > 0 || !guard->sessions.has_had_lease)
+    if (query->token_sha256.len > 0)
         return false;
     struct guard_match match = guard_cache_find(guard->cache, query, time_ms);
     if (match.entry == NULL || match.verdict != GRANT_ALLOWS || match.entry->max_uses > 0)
         return false;
-    grant->deadline_ms = match.entry->deadline_ms;
-    CHECK(lapse_is_ok(grant_id_parse(slice_str(match.entry->id), &grant->id)));
+    struct session_grant found = {.deadline_ms = match.entry->deadline_ms};
+    CHECK(lapse_is_ok(grant_id_parse(slice_str(match.entry->id), &found.id)));
+    if (!guard_may_move(guard, grant->id, found.id))
+        return false;
+    *grant = found;
     return true;
 }
 

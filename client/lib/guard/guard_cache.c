@@ -24,6 +24,7 @@ struct guard_record {
     struct guard_entry *entry;
     struct guard_entry *by_token; /* NULL if the grant has no token. */
     struct grant_id id;
+    struct grant_id extends; /* The grant that this grant extends, or zero. */
     bool in_sight;
 };
 
@@ -401,14 +402,12 @@ static void remove_family(struct guard_cache *cache, struct guard_record *record
 
 /* --- The writer's functions --------------------------------------------------------------------------------------- */
 
-static bool ids_of(const struct lapse_grant *grant, struct grant_id *id, struct grant_id *parent)
+/* Parses the ID of a relative of the grant `id`, which is zero if `text` is empty. Returns false if it is invalid. */
+static bool parse_relative(const char *text, struct grant_id id, struct grant_id *relative)
 {
-    *parent = (struct grant_id){{0}};
-    if (!lapse_is_ok(grant_id_parse(slice_str(grant->id), id)))
-        return false;
-    if (*grant->parent != '\0' && !lapse_is_ok(grant_id_parse(slice_str(grant->parent), parent)))
-        return false;
-    return grant_id_compare(*id, *parent) != 0;
+    *relative = (struct grant_id){{0}};
+    return (slice_str(text).len == 0 || lapse_is_ok(grant_id_parse(slice_str(text), relative))) &&
+           grant_id_compare(id, *relative) != 0;
 }
 
 /* Replaces an entry so that a check finds either the old or the new one. A grant's key never changes, but its token can
@@ -452,8 +451,9 @@ static void replace_entries(struct guard_cache *cache, struct guard_record *reco
 
 bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant, guard_ended_cb ended, void *arg)
 {
-    struct grant_id id, parent;
-    if (!ids_of(grant, &id, &parent))
+    struct grant_id id, parent, extends;
+    if (!lapse_is_ok(grant_id_parse(slice_str(grant->id), &id)) || !parse_relative(grant->parent, id, &parent) ||
+        !parse_relative(grant->extends, id, &extends))
         return false;
     if (grant->state != LAPSE_STATE_ACTIVE) {
         struct guard_record *record = *find_slot(cache, id);
@@ -470,6 +470,7 @@ bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant,
     } else if (cache->n_known < cache->grants_max) {
         record->entry = created.entry;
         record->by_token = created.by_token;
+        record->extends = extends;
         cache->n_known++;
         if (!grant_id_is_zero(parent))
             attach_child(record_of(cache, parent), record);
@@ -488,6 +489,15 @@ struct guard_entry *guard_cache_get(const struct guard_cache *cache, struct gran
 {
     const struct guard_record *record = *find_slot(cache, id);
     return record != NULL && record->in_sight ? record->entry : NULL;
+}
+
+bool guard_cache_extends(const struct guard_cache *cache, struct grant_id later, struct grant_id earlier)
+{
+    const struct guard_record *record = *find_slot(cache, later);
+    for (uint32_t n = 0; record != NULL && n < cache->n_records; n++, record = *find_slot(cache, record->extends))
+        if (grant_id_compare(record->extends, earlier) == 0)
+            return true;
+    return false;
 }
 
 void guard_cache_each_missing(const struct guard_cache *cache, const struct guard_cache *other, guard_ended_cb missing,

@@ -139,6 +139,8 @@ typedef void (*guard_ended_cb)(void *arg, struct grant_id id);
 bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant, guard_ended_cb ended, void *arg);
 /* Returns the entry of a visible grant, or NULL. */
 struct guard_entry *guard_cache_get(const struct guard_cache *cache, struct grant_id id);
+/* Returns true if the cached grant `later` extends the grant `earlier`, directly or through other cached grants. */
+bool guard_cache_extends(const struct guard_cache *cache, struct grant_id later, struct grant_id earlier);
 /* Calls `missing` for each grant that is in `cache` but not in `other`. */
 void guard_cache_each_missing(const struct guard_cache *cache, const struct guard_cache *other, guard_ended_cb missing,
                               void *arg);

@@ -104,7 +104,7 @@ static void schedule_check(const struct guard_sessions *sessions, struct lapse_g
 int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
                                         const struct lapse_guard_session *session)
 {
-    struct session_grant grant = {.deadline_ms = session->group->deadline_ms};
+    struct session_grant grant = {session->group->grant, session->group->deadline_ms};
     for (int i = 0; i < FOLLOWERS_MAX && !session->pinned; i++)
         if (!sessions->options.find(sessions->options.arg, &session->query, grant.deadline_ms, &grant))
             break;
@@ -248,7 +248,7 @@ void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_ses
 static bool move_session(struct guard_sessions *sessions, struct lapse_guard_session *session,
                          const struct session_end *end, int64_t time_ms)
 {
-    struct session_grant grant;
+    struct session_grant grant = {session->group->grant, session->group->deadline_ms};
     if (!end->moves || session->pinned || session->phase != SESSION_OPEN || atomic_load(&session->until_ms) == 0 ||
         !sessions->options.find(sessions->options.arg, &session->query, time_ms, &grant))
         return false;

@@ -72,7 +72,8 @@ struct session_grant {
     struct grant_id id;
     int64_t deadline_ms;
 };
-/* Finds a grant without `max_uses` that allows the query at cluster time `time_ms`. Returns false if there is none. */
+/* Replaces `grant` with a grant without `max_uses` under which its session may continue at cluster time `time_ms`.
+ * Returns false if there is none. */
 typedef bool (*session_find)(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant);
 
 /* Bit flags for the pending callbacks of a session. SESSION_CALL_TERMINATE stands for on_terminate_session. */
@@ -172,10 +173,8 @@ struct guard_sessions {
     size_t heap_n, heap_capacity;
     TAILQ_HEAD(, lapse_guard_session) calls;
     TAILQ_HEAD(, lapse_guard_session) ending; /* The sessions in the state ENDING, oldest first. */
-    uint64_t received; /* The latest revision that was applied to the cache, as in guard_state. */
-    /* The current instance has received a lease. Until then, barriers may skip it, so no session may move to a grant
-     * that the exposure of the previous instance does not list (rule P10 in docs/design/leases.md). */
-    bool has_had_lease;
+    uint64_t received;  /* The latest revision that was applied to the cache, as in guard_state. */
+    bool has_had_lease; /* The current instance has received a lease, so barriers no longer skip it. */
     struct guard_exposures exposures;
     TAILQ_HEAD(deferred_sessions, lapse_guard_session) deferred; /* Ordered by `record_us`. */
     /* When `deferred` is checked next, or INT64_MAX. Closing a session does not postpone the check, so that a series

@@ -361,8 +361,8 @@ void lapse_guard_session_get_status(struct lapse_guard_session *session, struct 
 
 /* Moves an open session to `grant` immediately, even if it is pinned. Use it to continue under an extension. The grant
  * must be in the guard's cache (see lapse_guard_wait_revision), allow the session's query, have a later deadline, and
- * have no `max_uses`. Revoking the previous grant still terminates the session. Returns false if the session was not
- * moved. */
+ * have no `max_uses`. While the guard is STARTING, it must also extend the session's grant. Revoking the previous grant
+ * still terminates the session. Returns false if the session was not moved. */
 bool lapse_guard_session_move(struct lapse_guard_session *session, const char *grant);
 
 /* How a session was closed. Strings that exceed their limit are truncated. */

@@ -89,6 +89,8 @@ static void grant_of(const struct fake_grant *fake, uint64_t revision, struct gr
     grant->id = id_of(fake->number);
     if (fake->parent != 0)
         grant->parent = id_of(fake->parent);
+    if (fake->extends != 0)
+        grant->extends = id_of(fake->extends);
     grant->state = fake->state;
     grant->subject = or_default(fake->subject, "user:dev1@example.com");
     grant->resource = or_default(fake->resource, "db/prod/orders");

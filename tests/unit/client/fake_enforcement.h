@@ -27,6 +27,7 @@ struct fake_grant {
     uint32_t max_uses, uses;
     const uint8_t *token_sha256; /* 32 bytes, or NULL */
     const char *requester;
+    uint32_t extends; /* Number of the grant that this one extends, or 0. */
 };
 
 /* A lock, whose name equals its target. If `kind` is not set, there is no lock. */

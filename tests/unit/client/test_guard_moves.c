@@ -84,25 +84,47 @@ Test(guard_moves, an_explicit_move_requires_a_cached_grant_that_allows_the_query
     close_session(&f, session);
 }
 
-Test(guard_moves, G5_no_session_moves_before_the_first_lease_of_a_new_instance)
+/* Starts a session under grant 2, and registers a new instance that gets no lease. Then adds grant 3, which extends the
+ * grant `extends`, and grant 4, which extends grant 3. */
+static struct lapse_guard_session *keep_session_without_lease(struct fixture *f, uint32_t extends)
+{
+    struct lapse_guard_decision decision;
+    begin(f);
+    struct fake_grant grant = write_grant_spec(2, fake_edge_time_ms(f->edge) + 3600 * 1000);
+    put_grant(f, grant);
+    struct lapse_guard_session *session = begin_session(f, "db/prod/orders", "write", &decision);
+    SET(f->edge, ttl_ms, 0);
+    fake_edge_end(f->edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED);
+    WAIT_UNTIL(status_of(f).registrations == 2);
+    for (grant.extends = extends; grant.number < 4; grant.extends = grant.number) {
+        grant.number++;
+        grant.deadline_ms++;
+        const uint64_t revision = fake_edge_put(f->edge, &grant);
+        WAIT_FOR(f->edge, f->edge->messages.received >= revision);
+    }
+    return session;
+}
+
+Test(guard_moves, G5_no_session_moves_to_an_unrelated_grant_before_the_first_lease_of_a_new_instance)
 {
     struct fixture f;
-    struct lapse_guard_decision decision;
-    begin(&f);
-    const int64_t deadline_ms = fake_edge_time_ms(f.edge) + 3600 * 1000;
-    put_grant(&f, write_grant_spec(2, deadline_ms));
-    struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "write", &decision);
-    SET(f.edge, ttl_ms, 0);
-    fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED);
-    WAIT_UNTIL(status_of(&f).registrations == 2);
-    const struct fake_grant newer = write_grant_spec(3, deadline_ms + 1);
-    const uint64_t revision = fake_edge_put(f.edge, &newer);
-    WAIT_FOR(f.edge, f.edge->messages.received >= revision);
+    struct lapse_guard_session *session = keep_session_without_lease(&f, 0);
     expect_not(lapse_guard_session_move(session, fake_edge_id(3)));
     expect_eq(f.seen.n_ends, 0);
     (void)end_grant(&f, 2, GRANT_COMPLETED);
     WAIT_FOR(&f.seen, f.seen.n_ends + f.seen.n_moves == 1);
     expect_eq(f.seen.n_moves, 0);
+    close_session(&f, session);
+}
+
+Test(guard_moves, G11_a_session_moves_to_an_extension_before_the_first_lease_of_a_new_instance)
+{
+    struct fixture f;
+    struct lapse_guard_session *session = keep_session_without_lease(&f, 2);
+    (void)end_grant(&f, 2, GRANT_EXPIRED);
+    WAIT_FOR(&f.seen, f.seen.n_ends + f.seen.n_moves == 1);
+    expect_eq(f.seen.n_ends, 0);
+    expect_str_eq(f.seen.moved_to, fake_edge_id(4));
     close_session(&f, session);
 }
 
