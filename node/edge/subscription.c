@@ -116,12 +116,13 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
         subscription_send(subscription, proto_encode_watch_resync(subscription->epoch, reason, &bytes), &bytes);
     }
     uint64_t epoch = 0, oldest = 0;
-    ring_bounds(core_ring(subscription->edge->core), &epoch, &oldest, &subscription->snapshot_revision);
+    ring_bounds(core_ring(subscription->edge->core), &epoch, &oldest, &subscription->revision);
     if (epoch != subscription->epoch)
         /* The epoch has changed, so the revisions that were sent earlier belong to a different history. */
         subscription->sent_revision = 0;
     subscription->epoch = epoch;
     subscription->stage = SUBSCRIPTION_SNAPSHOT;
+    subscription->since_us = INT64_MAX;
     subscription->snapshot_cursor = (struct store_scope_cursor){0};
     subscription->core_request->scan.scope_cursor = &subscription->snapshot_cursor;
     subscription->core_request->scan.page = SNAPSHOT_PAGE;
@@ -148,7 +149,6 @@ static void on_slice(struct subscription *subscription)
         subscription->scans_locks = true;
         return;
     }
-    subscription->revision = subscription->snapshot_revision;
     subscription_mark(subscription, subscription->revision, proto_encode_watch_snapshot_end);
     subscription->stage = SUBSCRIPTION_STREAMING;
     subscription->since_us = clock_boot_us();
@@ -224,8 +224,10 @@ static void stream_events(struct subscription *subscription)
     }
     if (subscription->handler->pumped != NULL)
         subscription->handler->pumped(subscription);
-    if (subscription->recheck && subscription->stage == SUBSCRIPTION_STREAMING)
+    if (subscription->recheck && subscription->stage != SUBSCRIPTION_ENDED)
         submit_call(subscription, subscription->opening_op);
+    else if (subscription->stage == SUBSCRIPTION_SNAPSHOT && subscription->writable)
+        request_slice(subscription);
 }
 
 void subscription_pump(struct subscription *subscription)
@@ -234,9 +236,9 @@ void subscription_pump(struct subscription *subscription)
         return;
     if (subscription->stage == SUBSCRIPTION_OPENING && subscription->handler->opening != NULL)
         subscription->handler->opening(subscription);
-    else if (subscription->stage == SUBSCRIPTION_SNAPSHOT)
+    else if (subscription->stage == SUBSCRIPTION_SNAPSHOT && !subscription->has_events_in_snapshot)
         request_slice(subscription);
-    else if (subscription->stage == SUBSCRIPTION_STREAMING)
+    else if (subscription->stage == SUBSCRIPTION_SNAPSHOT || subscription->stage == SUBSCRIPTION_STREAMING)
         stream_events(subscription);
 }
 
@@ -272,7 +274,7 @@ static void on_answer(struct subscription *subscription)
         subscription_end(subscription, error->code, error->message);
     } else if (subscription->stage == SUBSCRIPTION_OPENING) {
         subscription->handler->opened(subscription);
-    } else if (subscription->stage == SUBSCRIPTION_SNAPSHOT) {
+    } else if (subscription->core_request->op != subscription->opening_op) {
         on_slice(subscription);
     } else {
         /* `core_request` now contains the new roles. */

@@ -13,6 +13,10 @@
  * each event is sent once. If a grant in the snapshot is already newer than an event, the subscriber can detect that
  * from the grant's revision.
  *
+ * The ring may not hold all events for as long as a large snapshot takes. A subscriber that accepts events within a
+ * snapshot therefore gets the pending events before each slice, and snapshot_end carries the revision of the cursor. No
+ * event is sent while a slice is requested, so a slice is never older than the events before it.
+ *
  * No message is sent to a connection that is not writable. The subscription waits, and holds nothing but its cursor.
  *
  * In a snapshot, the locks are sent after the grants. A subscriber that receives them must ignore a lock's event if it
@@ -69,15 +73,15 @@ struct subscription {
     struct admission_entry *entry;
     enum subscription_stage stage;
     bool writable;
-    bool recheck;             /* Roles may have changed. */
-    bool scans_locks;         /* SNAPSHOT: all grants have been sent. */
-    uint64_t epoch, revision; /* The cursor. */
-    uint64_t sent_revision;   /* The highest revision that this stream has sent, as an event or a progress mark. */
-    uint64_t snapshot_revision;
+    bool recheck;                /* Roles may have changed. */
+    bool has_events_in_snapshot; /* The subscriber accepts events within a snapshot. */
+    bool scans_locks;            /* SNAPSHOT: all grants have been sent. */
+    uint64_t epoch, revision;    /* The cursor. */
+    uint64_t sent_revision;      /* The highest revision that this stream has sent, as an event or a progress mark. */
     struct store_scope_cursor snapshot_cursor;
     uint32_t progress_ms; /* Interval between progress marks. For a point, each event restarts it. */
-    /* When the stage STREAMING started. Events applied before that time were delayed by the subscriber rather than by
-     * this node. */
+    /* When the stage STREAMING started, or INT64_MAX during a snapshot. Events applied before that time were
+     * delayed by the subscriber rather than by this node. */
     int64_t since_us;
     int64_t sent_ms; /* When the current interval between two progress marks began. */
     uint32_t holds;  /* Reference count: the stream, a call at the core, and the service's work in progress. */

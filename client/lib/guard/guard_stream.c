@@ -108,14 +108,14 @@ static void refuse_event(struct lapse_guard *guard, const char *why)
 /* Applies a grant's event. An inactive grant is removed with its descendants, and their sessions move or are
  * terminated. Sessions are handled even if the grant is not cached, because it may have been removed with its
  * parent. */
-static void handle_grant_event(struct lapse_guard *guard, const struct lapse_event *event)
+static void handle_grant_event(struct lapse_guard *guard, struct guard_cache *cache, const struct lapse_event *event)
 {
     const struct lapse_grant *grant = &event->grant;
     struct ending ending = {.guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
     bool taken = lapse_is_ok(grant_id_parse(slice_str(grant->id), &ending.id));
     pthread_mutex_lock(&guard->lock);
     ending.now = guard_session_time(guard);
-    taken = taken && guard_cache_put(guard->cache, grant, on_ended, &ending);
+    taken = taken && guard_cache_put(cache, grant, on_ended, &ending);
     if (taken && grant->state != LAPSE_STATE_ACTIVE)
         on_ended(&ending, ending.id);
     pthread_mutex_unlock(&guard->lock);
@@ -133,15 +133,16 @@ static void handle_exposure_event(struct lapse_guard *guard, const struct lapse_
     pthread_mutex_unlock(&guard->lock);
 }
 
-static void handle_lock_event(struct lapse_guard *guard, const struct lapse_event *event)
+static void handle_lock_event(struct lapse_guard *guard, struct guard_locks *locks, const struct lapse_event *event)
 {
     if (event->type == LAPSE_EVENT_UNLOCKED) {
-        guard_locks_lift(guard->locks, event->lock.name, event->revision);
-    } else if (!guard_locks_put(guard->locks, &event->lock)) {
+        guard_locks_lift(locks, event->lock.name, event->revision);
+    } else if (!guard_locks_put(locks, &event->lock)) {
         refuse_event(guard, "the node sent an event with an invalid lock");
         return;
     }
-    guard_publish_locks(guard, event);
+    if (locks == guard->locks)
+        guard_publish_locks(guard, event);
 }
 
 static bool has_id(void *arg, const struct lapse_guard_session *session)
@@ -167,6 +168,20 @@ static void store_hash(struct lapse_guard *guard, const struct guard_message *me
         guard_state_hash(&guard->state, message->epoch, revision, message->hash.data);
 }
 
+/* Applies an event to the current cache and locks, or to those of an incomplete snapshot. */
+static void apply_event(struct lapse_guard *guard, struct guard_cache *cache, struct guard_locks *locks,
+                        const struct lapse_event *event)
+{
+    if (event->type == LAPSE_EVENT_LOCKED || event->type == LAPSE_EVENT_UNLOCKED)
+        handle_lock_event(guard, locks, event);
+    else if (event->type == LAPSE_EVENT_SESSION_ENDING)
+        handle_session_ending(guard, &event->session);
+    else if (event->type == LAPSE_EVENT_POINT_ENDED || event->type == LAPSE_EVENT_EXPOSURE_OPENED)
+        handle_exposure_event(guard, event);
+    else if (*event->grant.id != '\0')
+        handle_grant_event(guard, cache, event);
+}
+
 static void handle_event(struct lapse_guard *guard, const struct guard_message *message)
 {
     const struct lapse_event *event = &message->event;
@@ -175,16 +190,10 @@ static void handle_event(struct lapse_guard *guard, const struct guard_message *
     guard->stream.event_us = guard->stream.last_contact_us;
     if (guard->stream.unconfirmed_us == 0)
         guard->stream.unconfirmed_us = guard_now_us(guard);
-    if (!follows)
+    if (follows)
+        apply_event(guard, guard->cache, guard->locks, event);
+    else
         guard_stream_cancel(guard, "the node sent an event that does not follow the previous one");
-    else if (event->type == LAPSE_EVENT_LOCKED || event->type == LAPSE_EVENT_UNLOCKED)
-        handle_lock_event(guard, event);
-    else if (event->type == LAPSE_EVENT_SESSION_ENDING)
-        handle_session_ending(guard, &event->session);
-    else if (event->type == LAPSE_EVENT_POINT_ENDED || event->type == LAPSE_EVENT_EXPOSURE_OPENED)
-        handle_exposure_event(guard, event);
-    else if (*event->grant.id != '\0')
-        handle_grant_event(guard, event);
 }
 
 /* --- Snapshots ---------------------------------------------------------------------------------------------------- */
@@ -197,10 +206,15 @@ static void drop_staging(struct lapse_guard *guard)
     guard->staging_locks = NULL;
 }
 
+static bool awaits_snapshot(const struct lapse_guard *guard)
+{
+    return !guard->state.complete || guard->state.resyncing;
+}
+
 /* Prepares the staging cache. Returns false and closes the stream if no snapshot is expected. */
 static bool begin_staging(struct lapse_guard *guard)
 {
-    if (guard->state.complete && !guard->state.resyncing) {
+    if (!awaits_snapshot(guard)) {
         guard_stream_cancel(guard, "the node sent an unexpected snapshot");
         return false;
     }
@@ -237,6 +251,13 @@ static void handle_snapshot_lock(struct lapse_guard *guard, const struct lapse_l
         guard_stream_cancel(guard, "the node sent a snapshot with an invalid lock");
 }
 
+/* Applies an event within a snapshot. The event counts as received only when the snapshot is complete. */
+static void handle_snapshot_event(struct lapse_guard *guard, const struct lapse_event *event)
+{
+    if (begin_staging(guard))
+        apply_event(guard, guard->staging, guard->staging_locks, event);
+}
+
 static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_message *message)
 {
     uint64_t before = guard->state.revision;
@@ -255,7 +276,7 @@ static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_me
 /* Applies a progress message. During a snapshot, the message only shows that the node is alive. */
 static void handle_progress(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
 {
-    if (!guard->state.complete || guard->state.resyncing)
+    if (awaits_snapshot(guard))
         return;
     if (!guard_state_progress(&guard->state, message->epoch, revision))
         guard_stream_cancel(guard, "the node sent a progress notification for an older revision or another epoch");
@@ -369,6 +390,8 @@ static void handle_message(struct lapse_guard *guard, const struct guard_message
         handle_registered(guard, message->epoch, &message->registered);
     else if (!guard->stream.admitted)
         guard_stream_cancel(guard, "the node sent data before it registered this point");
+    else if (message->has_event && awaits_snapshot(guard))
+        handle_snapshot_event(guard, &message->event);
     else if (message->has_event)
         handle_event(guard, message);
     else if (message->has_progress)

@@ -2,6 +2,7 @@
  * (fake_enforcement.h). In every case, the guard must never permit access that has ended, must confirm only what it
  * enforces, and must recover automatically. */
 #include "net/tls/tls_internal.h"
+#include "proto/api/encode.h"
 #include "tests/unit/client/guard_fixture.h"
 
 /* ---- Startup */
@@ -299,6 +300,40 @@ Test(guard, decides_from_the_old_cache_until_a_snapshot_is_complete)
     expect(permits(&f));
     expect_not(ask(&f, "write").permit);
     expect_eq(ask(&f, "read").revision, 11);
+    end(&f);
+}
+
+Test(guard, G5_applies_the_events_within_a_snapshot_to_that_snapshot)
+{
+    struct fixture f;
+    prepare(&f);
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .action = "write"});
+    f.edge->holds_snapshots = true;
+    f.options.lease_ms = f.edge->ttl_ms = 60000;
+    open_guard(&f);
+    WAIT_FOR(&f.seen, f.seen.n_grants == 2);
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_REVOKED, .action = "write"});
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 3, .state = GRANT_ACTIVE, .action = "drop"});
+    fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/*");
+    const uint64_t revision =
+        fake_edge_put(f.edge, &(struct fake_grant){.number = 4, .state = GRANT_ACTIVE, .resource = "db/test/a"});
+    WAIT_FOR(&f.seen, f.seen.n_grants == 5);
+    expect_str_eq(verdict(&f), "STARTING");
+    WAIT_FOR(f.edge, true);
+    expect_eq(f.edge->messages.n_acks, 0);
+
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_OUT);
+    expect(lapse_is_ok(proto_encode_watch_snapshot_end(&(struct position){1, revision, 1}, &bytes)));
+    fake_edge_raw(f.edge, bytes.data, bytes.len);
+    buf_free(&bytes);
+    ready(&f);
+    expect(permits(&f) && ask(&f, "drop").permit);
+    expect_not(ask(&f, "write").permit);
+    struct lapse_guard_decision decision;
+    expect_null(begin_session(&f, "db/test/a", "read", &decision));
+    expect_str_eq(decision.verdict, "LOCKED");
+    expect_eq(f.edge->messages.n_registrations, 1);
     end(&f);
 }
 
