@@ -23,7 +23,7 @@ struct grant_id store_extension(const struct store *store, struct grant_id id)
  * the slot in the cursor gives the position immediately. If that grant has been removed, the position is found from the
  * sort key by walking from the head. A list that is too long for such a walk is not used. All slots are then scanned in
  * order, which needs no search for the position and costs little more than scanning such a long list.
- * store_list_scope() is an exception: it uses the list of a resource regardless of its length. */
+ * store_list_scope() makes this choice for each resource. */
 enum scan_method {
     SCAN_NONE = 0,
     SCAN_SLOTS = 1,
@@ -42,6 +42,7 @@ struct walk {
     const struct store *store;
     const struct store_filter *filter;
     struct slice scope; /* If not empty, only the grants that overlap it match. */
+    string_id resource; /* If not 0, only the grants for exactly this resource match. */
     uint32_t scan_method;
     const struct index_list *list;
     uint32_t parent; /* The parent's slot. */
@@ -151,31 +152,36 @@ static uint64_t encode_cursor(uint32_t scan_method, uint64_t slot, uint64_t orde
     return (uint64_t)scan_method << (ORDER_BITS + SLOT_BITS) | (slot & SLOT_MASK) << ORDER_BITS | (order & ORDER_MASK);
 }
 
+static uint32_t scan_method_of(uint64_t cursor)
+{
+    return (uint32_t)(cursor >> (ORDER_BITS + SLOT_BITS));
+}
+
 /* Passes the grant to the visitor if it matches. Returns false to stop. */
 static bool visit_if_matches(const struct walk *walk, uint32_t slot, store_visit_cb visit, void *arg)
 {
     struct grant grant;
     const struct record *record = store_record(walk->store, slot);
-    if (walk->filter->states != 0 && (walk->filter->states & 1u << record->state) == 0)
+    if ((walk->filter->states != 0 && (walk->filter->states & 1u << record->state) == 0) ||
+        (walk->resource != 0 && walk->resource != record->resource))
         return true;
     slot_read(walk->store, slot, &grant);
     return !store_filter_matches(walk->filter, &grant) ||
            (walk->scope.len > 0 && !scope_overlaps(walk->scope, grant.resource)) || visit(arg, &grant);
 }
 
-static bool list_slots(const struct walk *walk, uint64_t *cursor, uint32_t scan_max, store_visit_cb visit, void *arg)
+static bool list_slots(const struct walk *walk, uint64_t *cursor, uint32_t *budget, store_visit_cb visit, void *arg)
 {
     uint32_t n_slots = walk->store->records.n_items;
     uint64_t slot = (*cursor & ORDER_MASK) + 1; /* The sort key of a slot is its number. */
-    bool should_continue = true;
-    for (; should_continue && scan_max > 0 && slot < n_slots; slot++, scan_max--)
-        if (store_record(walk->store, (uint32_t)slot)->state != GRANT_NONE)
-            should_continue = visit_if_matches(walk, (uint32_t)slot, visit, arg);
+    for (; *budget > 0 && slot < n_slots; slot++) {
+        const bool is_free = store_record(walk->store, (uint32_t)slot)->state == GRANT_NONE;
+        *budget = is_free || visit_if_matches(walk, (uint32_t)slot, visit, arg) ? *budget - 1 : 0;
+    }
     *cursor = encode_cursor(SCAN_SLOTS, 0, slot - 1);
     return slot < n_slots;
 }
 
-/* Subtracts the examined grants from `*budget`, and sets it to 0 if the visitor stops. */
 static bool list_along(const struct walk *walk, uint64_t *cursor, uint32_t *budget, store_visit_cb visit, void *arg)
 {
     uint32_t slot = (*cursor & ORDER_MASK) == 0 ? next_along(walk, 0) : resume_scan(walk, *cursor);
@@ -186,13 +192,20 @@ static bool list_along(const struct walk *walk, uint64_t *cursor, uint32_t *budg
     return slot != 0;
 }
 
+/* Continues the scan, and returns true unless it is complete. Subtracts the examined grants from `*budget`, and sets it
+ * to 0 if the visitor stops. */
+static bool continue_scan(const struct walk *walk, uint64_t *cursor, uint32_t *budget, store_visit_cb visit, void *arg)
+{
+    return walk->scan_method == SCAN_SLOTS ? list_slots(walk, cursor, budget, visit, arg)
+                                           : list_along(walk, cursor, budget, visit, arg);
+}
+
 static bool list_by_filter(struct walk *walk, uint64_t *cursor, uint32_t scan_max, store_visit_cb visit, void *arg)
 {
-    walk->scan_method = (uint32_t)(*cursor >> (ORDER_BITS + SLOT_BITS));
+    walk->scan_method = scan_method_of(*cursor);
     if ((walk->scan_method == SCAN_NONE && !choose_scan_method(walk)) || !begin_scan(walk))
         return false;
-    return walk->scan_method == SCAN_SLOTS ? list_slots(walk, cursor, scan_max, visit, arg)
-                                           : list_along(walk, cursor, &scan_max, visit, arg);
+    return continue_scan(walk, cursor, &scan_max, visit, arg);
 }
 
 bool store_list(const struct store *store, const struct store_filter *filter, uint64_t *cursor, uint32_t scan_max,
@@ -204,18 +217,22 @@ bool store_list(const struct store *store, const struct store_filter *filter, ui
 bool store_list_scope(const struct store *store, struct slice scope, const struct store_filter *filter,
                       struct store_scope_cursor *cursor, uint32_t scan_max, store_visit_cb visit, void *arg)
 {
-    struct walk walk = {.store = store, .filter = filter, .scope = scope, .scan_method = SCAN_INDEX + INDEX_RESOURCE};
     /* All grants are read fastest in the order of their slots, and a subject usually has fewer grants than a scope. */
     if (scope.len == 0 || slice_equal(scope, slice_str("*")) || filter->subject.len > 0)
-        return list_by_filter(&walk, &cursor->position, scan_max, visit, arg);
+        return list_by_filter(&(struct walk){.store = store, .filter = filter, .scope = scope}, &cursor->position,
+                              scan_max, visit, arg);
+    struct walk walk = {.store = store, .filter = filter};
     uint32_t position = index_resource_position(store, slice_str(cursor->resource));
     while (scan_max > 0 && (walk.list = index_next_in_scope(store, scope, &position)) != NULL) {
         const struct slice resource = store_string(store, walk.list->string);
         if (!slice_equal(resource, slice_str(cursor->resource))) {
             CHECK(slice_to_cstr(resource, cursor->resource, sizeof cursor->resource));
-            cursor->position = 0;
+            cursor->position =
+                encode_cursor(walk.list->count > INDEX_COUNT_MAX ? SCAN_SLOTS : SCAN_INDEX + INDEX_RESOURCE, 0, 0);
         }
-        (void)list_along(&walk, &cursor->position, &scan_max, visit, arg);
+        walk.resource = walk.list->string;
+        walk.scan_method = scan_method_of(cursor->position);
+        (void)continue_scan(&walk, &cursor->position, &scan_max, visit, arg);
     }
     return scan_max == 0;
 }

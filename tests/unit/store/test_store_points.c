@@ -223,6 +223,30 @@ Test(store_points, a_snapshot_examines_exactly_the_grants_that_overlap_its_scope
     points_finish(store);
 }
 
+static bool count_grant(void *count, const struct grant *grant)
+{
+    (void)grant;
+    ++*(uint32_t *)count;
+    return true;
+}
+
+Test(store_points, a_snapshot_has_each_grant_of_a_resource_whose_index_list_is_too_long_to_resume)
+{
+    enum { LONG_LIST = 65537 };
+    struct store *store = fixture_store(NULL);
+    struct store_scope_cursor cursor = {0};
+    uint32_t count = 0;
+    points_activate_on(store, 1, "db/a");
+    points_activate_on(store, 2, "db/z");
+    points_activate_on(store, 3, "web/a");
+    for (uint32_t i = 0; i < LONG_LIST; i++)
+        points_activate(store, 4 + i);
+    while (store_list_scope(store, slice_str(SCOPE), &(struct store_filter){0}, &cursor, 1000, count_grant, &count))
+        continue;
+    expect_eq(count, LONG_LIST + 2);
+    store_free(store);
+}
+
 Test(store_points, the_same_instance_again_changes_nothing)
 {
     struct store *store = fixture_store(NULL);
