@@ -39,6 +39,9 @@
 /* Maximum number of grants that a bulk revocation revokes immediately instead of in batches (2 ms). This requires an
  * index that finds the grants, and works even while other bulk revocations are in progress. */
 #define LIMIT_BULK_REVOCATION_AT_ONCE 1000u
+/* Size of the events at which a batch of expiries or of a bulk revocation stops. Lease renewals wait behind these
+ * events, which occupy a link of 16 Mbit/s for a quarter of a second. */
+#define LIMIT_BATCH_EVENT_BYTES (512u * 1024)
 /* Maximum number of grants that one batch of a bulk revocation examines through an index (1 ms). This is slower than a
  * sequential scan, because the grants are scattered in memory. */
 #define LIMIT_BULK_REVOCATION_INDEX_SCAN 10000u

@@ -16,14 +16,14 @@
 struct core_lease {
     struct lease_node *node; /* NULL once closed. */
     struct lease_leader *leader;
-    uint64_t led_term;    /* The Raft term that lease_leader is leading, or 0 if this node is not the leader. */
-    bool ready;           /* The result of replica_is_ready that was last passed to lease_leader. */
-    bool applied;         /* The store has changed since lease_node was last notified. */
-    bool applied_leader;  /* The store has changed since lease_leader was last notified. */
-    bool gave;            /* The replica has received input since its last flush. */
-    int64_t held_us;      /* When this node last held a node lease. */
-    uint32_t batch_limit; /* The limit that was last passed to the replica. */
-    bool is_loss_logged;  /* The loss of the lease has been logged. */
+    uint64_t led_term;       /* The Raft term that lease_leader is leading, or 0 if this node is not the leader. */
+    bool ready;              /* The result of replica_is_ready that was last passed to lease_leader. */
+    bool applied;            /* The store has changed since lease_node was last notified. */
+    bool applied_leader;     /* The store has changed since lease_leader was last notified. */
+    bool gave;               /* The replica has received input since its last flush. */
+    int64_t held_us;         /* When this node last held a node lease. */
+    bool are_batches_paused; /* The value that was last passed to replica_pause_timers. */
+    bool is_loss_logged;     /* The loss of the lease has been logged. */
 };
 
 /* --- Lease I/O ---------------------------------------------------------------------------------------------------- */
@@ -179,14 +179,14 @@ void core_lease_on_applied(void *arg, uint64_t index, const struct command *comm
     core->lease->applied = core->lease->applied_leader = true;
 }
 
-/* Limits the replica's batches of expiries and bulk revocations. */
+/* Pauses or resumes the replica's batches of expiries and bulk revocations. */
 static void pace_batches(struct core *core, int64_t now_us)
 {
     struct core_lease *lease = core->lease;
-    const bool was_paused = lease->batch_limit == 0;
-    lease->batch_limit = lease_leader_batch_limit(lease->leader, now_us);
-    lease->gave |= was_paused && lease->batch_limit > 0;
-    replica_limit_timers(core->replica, lease->batch_limit);
+    const bool is_paused = !lease_leader_allows_batch(lease->leader, now_us);
+    lease->gave |= lease->are_batches_paused && !is_paused;
+    lease->are_batches_paused = is_paused;
+    replica_pause_timers(core->replica, is_paused);
 }
 
 void core_lease_on_paced_event(struct core *core, const struct ring_event *event)

@@ -64,9 +64,9 @@ void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t l
                           int64_t now_us);
 /* Records an applied event of `bytes` that a timer or a bulk revocation has caused. */
 void lease_leader_count_paced_event(struct lease_leader *leader, uint64_t revision, size_t bytes, int64_t now_us);
-/* Returns the number of such events for which the links to the points have capacity, which may be 0. Call it after each
- * event and after lease_leader_flush. */
-uint32_t lease_leader_batch_limit(struct lease_leader *leader, int64_t now_us);
+/* Returns true if the links to the points have capacity for another batch of such events. Call it after each event and
+ * after lease_leader_flush. */
+bool lease_leader_allows_batch(struct lease_leader *leader, int64_t now_us);
 /* Reports that a proposal was not appended to the log, or that its outcome is unknown. */
 void lease_leader_refused(struct lease_leader *leader, int64_t now_us);
 

@@ -165,8 +165,6 @@ struct lease_pacing {
     size_t bytes;         /* The size of the events after the last segment. */
     int64_t delivered_us; /* When the first segment counts as delivered without an acknowledgement. */
     int64_t scan_due_us;
-    uint32_t event_bytes; /* The size and the time of the last event. */
-    int64_t event_us;
 };
 
 struct lease_leader {

@@ -3,7 +3,7 @@
  * A stream is never reordered, so renewals and urgent revocations wait behind all events that already have a revision.
  * The leader therefore limits the events that may be in flight. It divides them into segments, and starts no batch
  * while the window of segments is full. A segment leaves the window when all points have received it, or when the
- * slowest supported link must have delivered it. */
+ * slowest supported link must have delivered it. The store limits the size of each batch. */
 #include "node/leases/lease_leader_internal.h"
 
 /* The time for which a segment occupies half of a 16 Mbit/s link, which is one microsecond per byte. */
@@ -11,8 +11,11 @@
 #define WINDOW_SEGMENTS (LEASE_PACING_WINDOW_BYTES / PACING_SEGMENT_BYTES)
 /* Minimum interval between scans of the points' acknowledgements. Each point adds a microsecond. */
 #define SCAN_INTERVAL_US 1000
-/* The time for which the size of an event predicts the size of the next one. */
-#define RECENT_US (5 * 1000 * 1000ll)
+
+static bool is_window_full(const struct lease_pacing *pacing)
+{
+    return pacing->end - pacing->first >= WINDOW_SEGMENTS;
+}
 
 static void drop_delivered_segments(struct lease_pacing *pacing, int64_t now_us)
 {
@@ -26,8 +29,6 @@ void lease_leader_count_paced_event(struct lease_leader *leader, uint64_t revisi
     if (!leader->leading)
         return;
     drop_delivered_segments(pacing, now_us);
-    pacing->event_bytes = (uint32_t)bytes;
-    pacing->event_us = now_us;
     if (pacing->first == pacing->end)
         pacing->delivered_us = now_us + SEGMENT_US;
     for (pacing->bytes += bytes; pacing->bytes >= PACING_SEGMENT_BYTES; pacing->bytes -= PACING_SEGMENT_BYTES) {
@@ -52,11 +53,11 @@ static uint64_t find_received_revision(struct lease_leader *leader, uint64_t old
     return received;
 }
 
-uint32_t lease_leader_batch_limit(struct lease_leader *leader, int64_t now_us)
+bool lease_leader_allows_batch(struct lease_leader *leader, int64_t now_us)
 {
     struct lease_pacing *pacing = &leader->pacing;
     drop_delivered_segments(pacing, now_us);
-    if (pacing->end - pacing->first >= WINDOW_SEGMENTS && (now_us >= pacing->scan_due_us || leader->points.n == 0)) {
+    if (is_window_full(pacing) && (now_us >= pacing->scan_due_us || leader->points.n == 0)) {
         const uint64_t received =
             find_received_revision(leader, pacing->revisions[pacing->first % PACING_SEGMENTS_MAX], now_us);
         for (; pacing->first < pacing->end && pacing->revisions[pacing->first % PACING_SEGMENTS_MAX] <= received;
@@ -64,14 +65,10 @@ uint32_t lease_leader_batch_limit(struct lease_leader *leader, int64_t now_us)
             pacing->delivered_us = now_us + SEGMENT_US;
         pacing->scan_due_us = now_us + SCAN_INTERVAL_US + leader->points.n;
     }
-    if (pacing->end - pacing->first >= WINDOW_SEGMENTS)
-        return 0;
-    /* A batch should not be much larger than the window. Its events probably have the size of the previous one. */
-    const bool is_limited = leader->points.n > 0 && pacing->event_bytes > 0 && now_us < pacing->event_us + RECENT_US;
-    return is_limited ? LEASE_PACING_WINDOW_BYTES / pacing->event_bytes + 1 : UINT32_MAX;
+    return !is_window_full(pacing);
 }
 
 int64_t lease_pacing_due_us(const struct lease_pacing *pacing)
 {
-    return pacing->end - pacing->first >= WINDOW_SEGMENTS ? pacing->scan_due_us : INT64_MAX;
+    return is_window_full(pacing) ? pacing->scan_due_us : INT64_MAX;
 }

@@ -548,9 +548,9 @@ void replica_set_pressure(struct replica *replica, uint32_t percent)
     throttle_set_pressure(&replica->throttle, percent);
 }
 
-void replica_limit_timers(struct replica *replica, uint32_t max)
+void replica_pause_timers(struct replica *replica, bool is_paused)
 {
-    replica->throttle.slice_max = max;
+    replica->throttle.is_paused = is_paused;
 }
 
 void replica_get_status(const struct replica *replica, struct replica_status *status)

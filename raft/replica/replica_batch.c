@@ -19,7 +19,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/minmax.h"
 #include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/operations/command_validate.h"
@@ -250,7 +249,7 @@ void replica_batch_submit(struct replica *replica, struct log_entry *entries, ui
 
 static int64_t advance_due_us(const struct replica *replica)
 {
-    if (!replica_is_ready(replica) || replica->batch.advancing || replica->throttle.slice_max == 0)
+    if (!replica_is_ready(replica) || replica->batch.advancing || replica->throttle.is_paused)
         return INT64_MAX;
     int64_t due_us = cluster_clock_when(&replica->clock, store_next_due_ms(replica->store));
     return due_us > replica->throttle.advance_us ? due_us : replica->throttle.advance_us;
@@ -310,8 +309,8 @@ static uint32_t build_advance_entry(struct replica *replica, int64_t time_ms, st
     if (advance_due_us(replica) > replica->now.boot_us)
         return 0;
     entry_begin(&writer, time_ms);
-    const uint32_t max_timers = (uint32_t)min_i64(replica->throttle.slice, replica->throttle.slice_max);
-    replica_batch_add_own(&writer, &(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = max_timers},
+    replica_batch_add_own(&writer,
+                          &(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = replica->throttle.slice},
                           replica->term);
     replica->batch.advancing = true;
     *entry = (struct log_entry){.type = RAFT_COMMAND, .data = entry_take(&writer)};

@@ -22,7 +22,7 @@
 
 void throttle_init(struct throttle *throttle)
 {
-    *throttle = (struct throttle){.slice = LIMIT_ADVANCE_BATCH, .slice_max = UINT32_MAX, .written_us = INT64_MIN};
+    *throttle = (struct throttle){.slice = LIMIT_ADVANCE_BATCH, .written_us = INT64_MIN};
 }
 
 static int64_t pause_us(uint32_t pressure, uint32_t from, int64_t each_us, int64_t max_us)

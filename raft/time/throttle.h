@@ -25,7 +25,7 @@
 struct throttle {
     uint32_t slice;      /* Maximum number of expired deadlines that the next ADVANCE command processes. */
     uint32_t pressure;   /* Backpressure from the audit database, in percent. */
-    uint32_t slice_max;  /* An external limit on `slice` (replica_limit_timers). */
+    bool is_paused;      /* No ADVANCE may be proposed (replica_pause_timers). */
     int64_t written_us;  /* Time at which client commands were last appended. */
     int64_t advance_us;  /* Earliest time for the next ADVANCE, the command that processes expired deadlines. */
     int64_t commands_us; /* Earliest time for the next commands that do not end access. */

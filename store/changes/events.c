@@ -1,5 +1,7 @@
 #include "store/changes/events.h"
 
+#include "proto/command/levels.h"
+
 /* Adds the barrier that barrier_announce() has set to the event. An expiry or timeout gets no barrier, because
  * enforcement points need not confirm it, even if it is detected during the revocation of an ancestor. */
 static void name_barrier(const struct apply *apply, struct store_event *event)
@@ -53,6 +55,7 @@ void events_emit_at_revision(struct apply *apply, struct store_event *event)
     chain_extend(&store->chain, store->epoch, event->encoded);
     event->head = &store->chain;
     apply->outcome->n_events++;
+    apply->event_bytes += event->encoded.len;
     if (apply->on_event != NULL)
         apply->on_event(apply->arg, event);
 }
@@ -68,4 +71,9 @@ void events_emit(struct apply *apply, const struct store_event *event)
     struct store_event outgoing = *event;
     events_next_revision(apply->store);
     events_emit_at_revision(apply, &outgoing);
+}
+
+bool events_fill_batch(const struct apply *apply, size_t bytes_max)
+{
+    return apply->event_bytes >= bytes_max && apply->store->level >= LEVEL_SECOND;
 }

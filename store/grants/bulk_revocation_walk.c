@@ -15,6 +15,7 @@
 
 #include <stdlib.h>
 
+#include "store/changes/events.h"
 #include "store/enforcement/limits.h"
 #include "store/grants/transition.h"
 #include "store/lookup/account_lookup.h"
@@ -116,7 +117,13 @@ struct budget {
     /* Number of descendants that may still be revoked. Further descendants are revoked later, by their parents'
      * timers. */
     uint32_t below;
+    size_t event_bytes; /* Limit on the size of the command's events. */
 };
+
+static bool has_budget(const struct apply *apply, const struct budget *budget)
+{
+    return budget->grants > 0 && !events_fill_batch(apply, budget->event_bytes);
+}
 
 /* Returns true if this bulk revocation must still revoke the grant. Returns false if the grant has meanwhile reached
  * its own deadline. */
@@ -207,7 +214,8 @@ static bool slice_along(struct apply *apply, struct bulk_revocation_entry *entry
                         struct budget *budget)
 {
     struct store *store = apply->store;
-    for (uint32_t n_examined = 0; n_examined < LIMIT_BULK_REVOCATION_INDEX_SCAN && budget->grants > 0; n_examined++) {
+    for (uint32_t n_examined = 0; n_examined < LIMIT_BULK_REVOCATION_INDEX_SCAN && has_budget(apply, budget);
+         n_examined++) {
         uint32_t slot = walk->next;
         if (is_past_end(store, entry, slot))
             break;
@@ -225,27 +233,28 @@ static bool slice_along(struct apply *apply, struct bulk_revocation_entry *entry
 static void slice_task(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
 {
     uint32_t slots[LIMIT_TASK_GRANTS], n = task_grants_live(apply->store, entry->task_id, slots);
-    apply->barrier.id = entry->id;
     for (uint32_t i = 0; i < n; i++)
         if (must_revoke(apply->store, entry, slots[i], apply->now_ms))
             revoke_grant(apply, entry, slots[i], budget);
-    apply->barrier.id = 0;
 }
 
-/* Revokes the grants of a person for whom has_few_own_grants() is true. */
-static void slice_person(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
+/* Revokes the grants of a person for whom has_few_own_grants() is true. Returns false if their events are too large. */
+static bool slice_person(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
 {
     const struct store *store = apply->store;
-    apply->barrier.id = entry->id;
     for (uint32_t i = 0; i < entry->person_names.n; i++) {
         const string_id name = entry->person_names.names[i];
         const struct index_list *list = index_find(store, INDEX_SUBJECT, store_string(store, name));
         for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
-             slot = index_next(store, INDEX_SUBJECT, name, slot))
-            if (must_revoke(store, entry, slot, apply->now_ms))
-                revoke_grant(apply, entry, slot, budget);
+             slot = index_next(store, INDEX_SUBJECT, name, slot)) {
+            if (!must_revoke(store, entry, slot, apply->now_ms))
+                continue;
+            if (events_fill_batch(apply, budget->event_bytes))
+                return false;
+            revoke_grant(apply, entry, slot, budget);
+        }
     }
-    apply->barrier.id = 0;
+    return true;
 }
 
 /* Collecting */
@@ -301,7 +310,7 @@ static bool slice_end(struct apply *apply, struct bulk_revocation_entry *entry, 
 {
     struct store *store = apply->store;
     struct bulk_revocation_match match;
-    while (budget->grants > 0) {
+    while (has_budget(apply, budget)) {
         if (!pop_oldest_match(walk, &match))
             return true;
         /* If another grant has reused the slot, it was requested after the bulk revocation started and is not
@@ -315,10 +324,9 @@ static bool slice_end(struct apply *apply, struct bulk_revocation_entry *entry, 
 
 /* Slices */
 
-bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entry *entry,
-                                struct bulk_revocation_walk *walk, uint32_t count)
+static bool walk_slice(struct apply *apply, struct bulk_revocation_entry *entry, struct bulk_revocation_walk *walk,
+                       struct budget *budget)
 {
-    struct budget budget = {.grants = count, .below = count};
     bool done = false;
     CHECK(entry->method != BULK_REVOCATION_QUEUED);
     if (entry->method == BULK_REVOCATION_COLLECTING) {
@@ -332,27 +340,41 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
     }
     apply->barrier.id = entry->id;
     if (entry->method >= BULK_REVOCATION_BY_PARENT)
-        done = slice_along(apply, entry, walk, &budget);
+        done = slice_along(apply, entry, walk, budget);
     else if (entry->method == BULK_REVOCATION_REVOKING)
-        done = slice_end(apply, entry, walk, &budget);
+        done = slice_end(apply, entry, walk, budget);
     apply->barrier.id = 0;
     return done;
 }
 
-void bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry)
+bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entry *entry,
+                                struct bulk_revocation_walk *walk, uint32_t count)
 {
-    struct budget budget = {.grants = LIMIT_BULK_REVOCATION_AT_ONCE, .below = LIMIT_BULK_REVOCATION_AT_ONCE};
+    return walk_slice(apply, entry, walk, &(struct budget){count, count, LIMIT_BATCH_EVENT_BYTES});
+}
+
+bool bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry, size_t event_bytes_max)
+{
+    struct budget budget = {LIMIT_BULK_REVOCATION_AT_ONCE, LIMIT_BULK_REVOCATION_AT_ONCE, event_bytes_max};
     struct bulk_revocation_walk walk = {0};
+    bool done = true;
+    apply->barrier.id = entry->id;
     if (!grant_id_is_zero(entry->task_id)) {
         slice_task(apply, entry, &budget);
     } else if (entry->person != 0 && has_few_own_grants(apply->store, store_string(apply->store, entry->person))) {
-        slice_person(apply, entry, &budget);
+        done = slice_person(apply, entry, &budget);
     } else {
         bulk_revocation_walk_begin(apply->store, entry, &walk);
-        bool done = bulk_revocation_walk_slice(apply, entry, &walk, LIMIT_BULK_REVOCATION_AT_ONCE);
-        CHECK(done);
+        done = walk_slice(apply, entry, &walk, &budget);
         bulk_revocation_walk_free(&walk);
     }
+    apply->barrier.id = 0;
+    CHECK(done || events_fill_batch(apply, event_bytes_max));
+    if (!done) {
+        entry->method = BULK_REVOCATION_QUEUED;
+        entry->after = 0;
+    }
+    return done;
 }
 
 bool bulk_revocation_method_is_valid(const struct store_filter *filter, uint32_t method)

@@ -9,11 +9,13 @@ bool bulk_revocation_is_short(const struct store *store, const struct store_filt
 /* Starts the scan, either along an index or over all live grants. */
 void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocation_entry *entry,
                                 struct bulk_revocation_walk *walk);
-/* Revokes about `count` grants and about as many descendants. Returns true if the scan is complete. */
+/* Revokes about `count` grants and about as many descendants, up to LIMIT_BATCH_EVENT_BYTES. Returns true if the scan
+ * is complete. */
 bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entry *entry,
                                 struct bulk_revocation_walk *walk, uint32_t count);
-/* Revokes all grants of a bulk revocation for which bulk_revocation_is_short() is true. */
-void bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry);
+/* Revokes all grants of a bulk revocation for which bulk_revocation_is_short() is true. Returns false, and leaves
+ * the entry queued, if the command's events reach `event_bytes_max` first. A task's grants are always all revoked. */
+bool bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry, size_t event_bytes_max);
 /* Returns true if the scan method `method` is valid for the filter. */
 bool bulk_revocation_method_is_valid(const struct store_filter *filter, uint32_t method);
 /* Restores the position of the scan after a restore. */

@@ -185,18 +185,19 @@ static void start_revocation(struct apply *apply, const struct bulk_revocation *
     struct stopped_tasks tasks = {0};
     if (grant_id_is_zero(entry->task_id))
         tasks = tasks_stop_covered(apply, entry);
-    /* If the affected tasks have many grants and the queue has capacity, revoke them in several steps. */
-    if (tasks.n + tasks.grants > LIMIT_BULK_REVOCATION_AT_ONCE && !disallowed &&
-        store->bulk_revocations.n <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED)
+    /* If the queue has capacity, even a short bulk revocation takes several steps if its events are large, or if the
+     * affected tasks have many grants. */
+    const bool may_queue =
+        !disallowed && store->bulk_revocations.n <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED;
+    if (may_queue && tasks.n + tasks.grants > LIMIT_BULK_REVOCATION_AT_ONCE)
         at_once = false;
     emit_bulk_event(apply, STORE_EVENT_BULK_REVOCATION_STARTED, entry);
     apply->outcome->revision = entry->id;
     barrier_begin(apply,
                   entry->resource == 0 || tasks.exceed_filter ? slice_str("*") : store_string(store, entry->resource),
                   selector);
-    if (at_once) {
+    if (at_once && bulk_revocation_walk_short(apply, entry, may_queue ? LIMIT_BATCH_EVENT_BYTES : SIZE_MAX)) {
         /* Complete this bulk revocation in one step, regardless of others in progress. */
-        bulk_revocation_walk_short(apply, entry);
         if (tasks.n > 0)
             (void)tasks_end_stopped(apply, UINT32_MAX);
         complete_revocation(apply, entry);

@@ -59,10 +59,11 @@ struct run {
     struct apply *apply;
     struct movers_work work;
     uint64_t round;
-    struct slice person; /* The person whose grants are re-evaluated; empty if all grants are. */
-    uint32_t events_max; /* Limit on the command's number of events. */
-    uint32_t barriers;   /* Number of barriers opened so far. */
-    uint32_t judged;     /* Number of grants evaluated so far. */
+    struct slice person;    /* The person whose grants are re-evaluated; empty if all grants are. */
+    uint32_t events_max;    /* Limit on the command's number of events. */
+    size_t event_bytes_max; /* Limit on their size. */
+    uint32_t barriers;      /* Number of barriers opened so far. */
+    uint32_t judged;        /* Number of grants evaluated so far. */
     struct basis_cost cost;
 };
 
@@ -224,7 +225,8 @@ static uint32_t work_done(const struct run *run)
 
 static bool is_slice_full(const struct run *run)
 {
-    return run->apply->outcome->n_events >= run->events_max || run->barriers >= LIMIT_MOVERS_BARRIERS;
+    return run->apply->outcome->n_events >= run->events_max || events_fill_batch(run->apply, run->event_bytes_max) ||
+           run->barriers >= LIMIT_MOVERS_BARRIERS;
 }
 
 /* --- The end of a round ------------------------------------------------------------------------------------------- */
@@ -406,7 +408,9 @@ static bool run_full_round(struct run *run, uint32_t count)
 void movers_advance(struct apply *apply, uint32_t count)
 {
     struct store *store = apply->store;
-    struct run run = {.apply = apply, .events_max = apply->outcome->n_events + count};
+    struct run run = {.apply = apply,
+                      .events_max = apply->outcome->n_events + count,
+                      .event_bytes_max = apply->event_bytes + LIMIT_BATCH_EVENT_BYTES / 2};
     struct movers_work *work = &run.work;
     uint32_t first;
     if (!store->movers.has_work)

@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "proto/command/command_internal.h"
 #include "proto/command/levels.h"
+#include "store/changes/events.h"
 #include "store/changes/objects.h"
 #include "store/cluster/cluster_time.h"
 #include "store/cluster/epochs.h"
@@ -155,7 +156,10 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
     struct store *store = apply->store;
     enum heap_kind kind;
     uint32_t done = 0, slot;
+    const size_t bytes_max = LIMIT_BATCH_EVENT_BYTES / (store->bulk_revocations.n > 0 ? 2 : 1);
     for (; done < count && (slot = timers_due(store, apply->now_ms, &kind)) != 0; done++) {
+        if (events_fill_batch(apply, bytes_max))
+            break;
         timers_prefetch(store);
         if (kind == HEAP_LIVE)
             fire_timer(apply, slot);
@@ -166,7 +170,7 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
     return done < count ? count - done : 0;
 }
 
-/* Applies ADVANCE. While a bulk revocation is in progress, timers get at most half of the command's `max_timers`. */
+/* Applies ADVANCE. While a bulk revocation is in progress, timers get at most half of the batch. */
 static lapse_result apply_advance(struct apply *apply)
 {
     struct store *store = apply->store;

@@ -30,6 +30,7 @@ struct apply {
     bool records_refusal;           /* The request is rejected, and its task records the refusal. */
     bool is_item;   /* The command is an item of a change set, so revocations are deferred until after the last item. */
     bool rehearses; /* The item will be rolled back, so its events are not emitted. */
+    size_t event_bytes; /* The total size of the events that the command has emitted. */
     /* The barrier that the command's events refer to, with the number of enforcement points that it waits for. The ID
      * is 0 while no barrier has been prepared with barrier_announce(). */
     struct {

@@ -110,10 +110,9 @@ WRAP(uint32_t, lease_cut_renewal_ms, (struct lease_node * node, struct lease_ent
     return is_broken(BREAK_LAG) && ttl_ms < entry->lease_ms ? 0 : ttl_ms;
 }
 
-WRAP(uint32_t, lease_leader_batch_limit, (struct lease_leader * leader, int64_t now_us))
+WRAP(bool, lease_leader_allows_batch, (struct lease_leader * leader, int64_t now_us))
 {
-    const uint32_t limit = __real_lease_leader_batch_limit(leader, now_us);
-    return is_broken(BREAK_PACING) ? UINT32_MAX : limit;
+    return __real_lease_leader_allows_batch(leader, now_us) || is_broken(BREAK_PACING);
 }
 
 WRAP(void, point_registered, (struct point_stream * stream, uint64_t revision))

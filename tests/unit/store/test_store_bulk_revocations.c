@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "store/enforcement/limits.h"
 #include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
@@ -15,7 +16,8 @@
 struct telling {
     uint64_t hash, n_events, n_revoked, n_cancelled;
     uint64_t began, ended; /* Revisions at which the latest bulk revocation started and completed. */
-    uint64_t grants;       /* The number of grants in the BULK_REVOCATION_COMPLETED event. */
+    size_t bytes;
+    uint64_t grants; /* The number of grants in the BULK_REVOCATION_COMPLETED event. */
 };
 
 static void on_event(void *arg, const struct store_event *event)
@@ -29,6 +31,7 @@ static void on_event(void *arg, const struct store_event *event)
     for (size_t i = 0; i < 5; i++)
         telling->hash = (telling->hash ^ parts[i]) * 0x9E3779B97F4A7C15ULL;
     telling->n_events++;
+    telling->bytes += event->encoded.len;
     telling->n_revoked += event->type == STORE_EVENT_REVOKED;
     telling->n_cancelled += event->type == STORE_EVENT_CANCELLED;
     if (event->type == STORE_EVENT_BULK_REVOCATION_STARTED)
@@ -343,6 +346,61 @@ Test(store_bulk_revocations, a_short_bulk_revocation_does_not_wait_for_a_long_on
     expect_eq(telling.grants, MANY);
     expect_eq(telling.n_revoked, MANY + 1, "each ends once (G4)");
     store_free(store);
+}
+
+#define LARGE_GRANTS 900u
+
+static uint64_t count_live(const struct store *store)
+{
+    struct store_counts counts;
+    store_counts(store, &counts);
+    return counts.live;
+}
+
+/* Returns a store at `level` with few enough grants for one batch, whose events exceed LIMIT_BATCH_EVENT_BYTES. */
+static struct store *new_store_with_large_grants(uint32_t level)
+{
+    struct store *store = fixture_store(NULL);
+    char justification[LIMIT_JUSTIFICATION];
+    memset(justification, 'x', sizeof justification);
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    raise.set_feature_level.feature_level = level;
+    if (level > store_level(store))
+        fixture_must(store, raise, T0);
+    for (uint64_t number = 1; number <= LARGE_GRANTS; number++) {
+        struct command command = fixture_request(number);
+        command.request.terms.justification = slice_of(justification, sizeof justification);
+        fixture_must(store, command, T0);
+        approve_grant(store, number);
+    }
+    return store;
+}
+
+Test(store_bulk_revocations, G11_from_the_second_level_the_size_of_its_events_limits_a_batch)
+{
+    const struct command commands[] = {by_subject("user:dev1"), by_resource("db/*"),
+                                       bulk_revocation_of((struct store_filter){.person = slice_str("user:dev1")}),
+                                       fixture_advance(1000)};
+    for (uint32_t level = LEVEL_FIRST; level <= LEVEL_SECOND; level++)
+        for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
+            struct store *store = new_store_with_large_grants(level);
+            struct telling telling = {0};
+            const int64_t time_ms = commands[i].type == COMMAND_ADVANCE ? T0 + 60000 : T0;
+            uint32_t batches = 0;
+            for (; count_live(store) > 0 && batches < 10; batches++, telling.bytes = 0) {
+                (void)apply_and_record(store, batches == 0 ? commands[i] : fixture_advance(1000), time_ms, &telling);
+                expect(level == LEVEL_FIRST || telling.bytes < LIMIT_BATCH_EVENT_BYTES + 4096, "command %zu", i);
+                struct buf snapshot = fixture_snapshot(store, 65536);
+                struct store *restored = fixture_restore(buf_slice(&snapshot), 65536, NULL, NULL);
+                expect(restored != NULL && fixture_same_digest(store, restored));
+                store_free(restored);
+                buf_free(&snapshot);
+            }
+            expect_eq(count_live(store), 0);
+            expect_eq(batches == 1, level == LEVEL_FIRST, "command %zu", i);
+            expect_eq(telling.grants, commands[i].type == COMMAND_ADVANCE ? 0 : LARGE_GRANTS);
+            store_free(store);
+        }
 }
 
 Test(store_bulk_revocations, the_barrier_is_open_from_the_beginning_and_has_its_revision_at_the_end)

@@ -408,30 +408,30 @@ Test(lease, a_cut_point_that_responds_late_needs_another_admission_for_a_renewal
     finish_scenario(world);
 }
 
-/* Counts `bytes` of paced events at a new revision, and returns the leader's limit for the next batch after `ms`. */
-static uint32_t batch_limit_after(struct world *world, size_t bytes, int64_t ms)
+/* Counts `bytes` of paced events at a new revision, and returns whether the next batch may start after `ms`. */
+static bool allows_batch_after(struct world *world, size_t bytes, int64_t ms)
 {
     struct world_node *node = &world->nodes[world->leader];
     const struct command request = fixture_request(++world->n_grants);
     world_commit(world, &request);
     world_run(world, 1);
     lease_leader_count_paced_event(node->leader, store_revision(node->store), bytes, world_clock(node));
-    (void)lease_leader_batch_limit(node->leader, world_clock(node));
+    (void)lease_leader_allows_batch(node->leader, world_clock(node));
     world_run(world, ms);
-    return lease_leader_batch_limit(node->leader, world_clock(node));
+    return lease_leader_allows_batch(node->leader, world_clock(node));
 }
 
 Test(lease, G11_a_batch_waits_for_a_lagging_point_but_not_for_a_stalled_one)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
-    expect_gt(batch_limit_after(world, 1000000, 0), 0, "there is no point");
+    expect(allows_batch_after(world, 1000000, 0), "there is no point");
     struct world_point *point = world_point(world, 1);
-    expect_gt(batch_limit_after(world, 1000000, 200), 0, "the point has acknowledged the events");
+    expect(allows_batch_after(world, 1000000, 200), "the point has acknowledged the events");
     point->deaf = true;
-    expect_eq(batch_limit_after(world, 1000000, 600), 0);
-    expect_gt(batch_limit_after(world, 1, 300), 0, "the slowest supported link has delivered the events");
+    expect_not(allows_batch_after(world, 1000000, 600));
+    expect(allows_batch_after(world, 1, 300), "the slowest supported link has delivered the events");
     world_run(world, 3000);
-    expect_gt(batch_limit_after(world, 1000000, 0), 0, "the point has been stalled for a lease");
+    expect(allows_batch_after(world, 1000000, 0), "the point has been stalled for a lease");
     finish_scenario(world);
 }
 
