@@ -166,12 +166,13 @@ struct found {
     struct core_call *call;
     uint32_t n;
     lapse_result result;
+    bool synchronizing; /* Selects the synchronizing points if true, and all others if false. */
 };
 
 static bool add_address(void *arg, const struct point *point)
 {
     struct found *found = arg;
-    if (point->address.len == 0 || point->fenced)
+    if (point->address.len == 0 || point->fenced || point->synchronizing != found->synchronizing)
         return true;
     found->result = PROTO_ENCODE_ITEM(&found->call->response, point_address, ANSWER_FIND_POINTS_RESPONSE_POINTS, point);
     return lapse_is_ok(found->result) && ++found->n < LIMIT_POINTS_FOUND;
@@ -185,8 +186,13 @@ void core_points_find(struct core_call *call)
         core_call_answer(call);
         return;
     }
-    struct found found = {call, 0, PROTO_ENCODE(&call->response, find_points_response, PROTO_POSITION(position))};
+    struct found found = {.call = call,
+                          .result = PROTO_ENCODE(&call->response, find_points_response, PROTO_POSITION(position))};
     if (lapse_is_ok(found.result))
+        (void)store_visit_overlapping_points(core_call_store(call), resource, add_address, &found);
+    /* Synchronizing points still deny all access, so their addresses come last. */
+    found.synchronizing = true;
+    if (lapse_is_ok(found.result) && found.n < LIMIT_POINTS_FOUND)
         (void)store_visit_overlapping_points(core_call_store(call), resource, add_address, &found);
     core_call_finish(call, found.result);
 }

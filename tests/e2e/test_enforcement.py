@@ -261,6 +261,15 @@ class Enforcement(unittest.TestCase):
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "PENDING"):
             cluster.call("dev1", "Enforcement", "FindPoints", grant_id=asked.id)
 
+    def test_the_address_of_a_synchronizing_point_comes_last(self):
+        grant = self.cluster.request_active(resource="db/prod/order")
+        starting = self.point(scope=[grant.resource], address="postgresql://db-1:5432", synchronize_first=True)
+        eventually("the point is registered", lambda: starting.responses)
+        ready = self.point(scope=[grant.resource], address="postgresql://db-2:5432")
+        ready.wait_served()
+        found = self.cluster.call("dev1", "Enforcement", "FindPoints", grant_id=grant.id).points
+        self.assertEqual([point.id for point in found], [ready.id, starting.id])
+
     # --- Ending a registration
 
     def test_a_newer_instance_fences_the_older_one(self):

@@ -20,6 +20,7 @@ const OUT = 'The cluster is unavailable. The data on this page may be out of dat
 const RECENT_BARRIERS = { filter: { types: [17] }, descending: true, page_size: 1000 }; // lapse.v1.EVENT_BARRIER_COMPLETED
 const POINTS = [
   'EVENT_POINT_REGISTERED',
+  'EVENT_POINT_ACTIVATED',
   'EVENT_POINT_FENCED',
   'EVENT_POINT_ENDED',
   'EVENT_SESSION_STARTED',
@@ -242,7 +243,7 @@ function Points({ points }) {
 
 const Point = ({ point }) => html`
   <li>
-    <span class="row-main"><${Dot} isHealthy=${!point.absent_since_ms} /><b>${shown(point.id)}</b></span>
+    <span class="row-main"><${Dot} isHealthy=${!point.absent_since_ms && !point.synchronizing} /><b>${shown(point.id)}</b></span>
     <span class="soft">${count(point.sessions ?? 0, 'open connection')}</span>
-    <span class="soft">${point.absent_since_ms ? `absent since ${moment(point.absent_since_ms)}` : `since ${moment(point.registered_ms)}`}</span>
+    <span class="soft">${point.absent_since_ms ? `absent since ${moment(point.absent_since_ms)}` : `${point.synchronizing ? 'synchronizing ' : ''}since ${moment(point.registered_ms)}`}</span>
   </li>`;
