@@ -238,6 +238,8 @@ void availability_check(const struct instance *instance)
             oracle_report(AVAILABLE, "%s has not become ready", id);
         else if (availability_has_profile() && history_has_lease_expiry(instance->guard->instance))
             oracle_report(AVAILABLE, "%s was deregistered during its first synchronization", id);
+        else if (availability_has_profile() && instance->guard->resyncs > 0)
+            oracle_report(AVAILABLE, "%s has restarted its first synchronization", id);
     } else if (!instance_is_deciding(instance)) {
         oracle_report(AVAILABLE, "%s has lost its lease", id);
     } else if (availability_has_profile() && !is_permitted(instance, BYSTANDER_SUBJECT)) {

@@ -1,6 +1,6 @@
-/* Plants the defects of --break, mostly by wrapping a function of the product. The other defects are in points.c and
- * cluster.c. The features low-limits, false-hints and lost-hints are implemented here, too, because they wrap
- * functions. */
+/* Plants the defects of --break, mostly by wrapping a function of the product. The other defects are in points.c,
+ * history.c and cluster.c. The features low-limits, false-hints, lost-hints and slow-activation are implemented here,
+ * too, because they wrap functions. */
 #include "tests/sim/system/breaks.h"
 
 #include "client/lib/guard/guard_internal.h"
@@ -136,7 +136,21 @@ WRAP(lapse_result, point_parse_registration,
     const lapse_result result = __real_point_parse_registration(stream, bytes, write, error);
     if (is_broken(BREAK_FIRST_SYNC))
         stream->sync.state = POINT_SYNC_COMPLETE;
+    if (is_broken(BREAK_SNAPSHOT_EVENTS))
+        stream->subscription.has_events_in_snapshot = false;
     return result;
+}
+
+/* With slow-activation, a point that registers after a fault stays synchronizing until the operators have finished. */
+WRAP(void, point_write_begin, (struct point_stream * stream, struct point_write *write))
+{
+    if (write->kind == POINT_WRITE_ACTIVATE && feature_is_enabled(WITH_SLOW_ACTIVATION) && world.n_faults > 0 &&
+        world.n_operators > 0) {
+        stream->sync.state = POINT_SYNC_LOADING;
+        point_write_free(write);
+    } else {
+        __real_point_write_begin(stream, write);
+    }
 }
 
 /* --- The store --- */
@@ -233,6 +247,7 @@ WRAP(void, point_read, (const struct point_item *item, uint8_t *const *chunks, s
 {
     __real_point_read(item, chunks, point);
     point->fenced = point->fenced && !(is_reporting && is_broken(BREAK_LOCKED_POINT));
+    point->synchronizing = point->synchronizing && !(is_reporting && is_broken(BREAK_EARLY_EVIDENCE));
 }
 
 static bool is_matching;
@@ -286,6 +301,11 @@ WRAP(bool, guard_cache_put,
         earlier.state = LAPSE_STATE_ACTIVE;
     }
     return __real_guard_cache_put(cache, grant, ended, arg);
+}
+
+WRAP(bool, guard_cache_extends, (const struct guard_cache *cache, struct grant_id later, struct grant_id earlier))
+{
+    return is_broken(BREAK_EARLY_MOVE) || __real_guard_cache_extends(cache, later, earlier);
 }
 
 /* True while a guard evaluates locks to terminate sessions. At all other times it evaluates them for access checks. */

@@ -6,6 +6,7 @@
 
 #define BREAKS(X)                                                                                                      \
     X(BREAK_RING, "ring", "an edge drops an event of a watch")                                                         \
+    X(BREAK_FRESHNESS, "freshness", "a watch treats the arrival of a progress message as proof of freshness")          \
     X(BREAK_LEASE_POINT, "lease-point", "the leader ignores the remaining lease that a node reports")                  \
     X(BREAK_LEASE_NODE, "lease-node", "the leader ignores the leases that a silent node may renew")                    \
     X(BREAK_LEASE_TERM, "lease-term", "the leader ignores the leases of earlier terms")                                \
@@ -16,6 +17,9 @@
     X(BREAK_LAG, "lag", "P5: a node refuses a renewal while any revocation is in flight")                              \
     X(BREAK_FIRST_SYNC, "first-sync", "P10: barriers wait for a point during its first synchronization")               \
     X(BREAK_ACTIVATION, "activation", "P10: a point gets leases although barriers skip it")                            \
+    X(BREAK_EARLY_MOVE, "early-move", "P10: a session moves to an unrelated grant while barriers skip its point")      \
+    X(BREAK_EARLY_EVIDENCE, "early-evidence", "P10: the report of a synchronizing point resolves exposures")           \
+    X(BREAK_SNAPSHOT_EVENTS, "snapshot-events", "a node sends no events until a point's snapshot is complete")         \
     X(BREAK_PACING, "pacing", "the leader does not pace bulk revocations and mass expiries")                           \
     X(BREAK_ACK, "ack", "a guard confirms the end of a grant that stays in its cache")                                 \
     X(BREAK_MOVE, "move", "a guard discards its lease when it follows a failover hint")                                \

@@ -46,6 +46,12 @@ static struct known_grant *take_grant(struct slice *grants)
     return grant;
 }
 
+/* Returns whether a session can move between the grants, which are extensions of each other or overlap. */
+static bool is_same_access(const struct known_grant *a, const struct known_grant *b)
+{
+    return strcmp(a->resource, b->resource) == 0;
+}
+
 /* Returns whether the cluster may be unable to list the grants in a scope, because of a limit or a restore. */
 static bool may_widen(struct slice scope)
 {
@@ -69,7 +75,7 @@ static void check_cause(const struct known_exposure *known)
         oracle_report(PRECISION, "exposure %" PRIu64 " is widened without need", exposure->id);
     struct slice grants = exposure->grants;
     for (const struct known_grant *grant; (grant = take_grant(&grants)) != NULL;)
-        if (session != NULL ? grant->original != session->access->grant->original
+        if (session != NULL ? !is_same_access(grant, session->access->grant)
                             : !scope_overlaps(exposure->scope, slice_str(grant->resource)))
             oracle_report(PRECISION, "exposure %" PRIu64 " lists the unrelated grant-%u", exposure->id, grant->number);
 }
@@ -145,8 +151,7 @@ static bool may_end_use(const struct command_run *command, const struct known_gr
     case COVERS_LOGIN:
         return grant->person == target->person;
     case COVERS_RESOURCE: /* The pattern of a parent includes the resources of its children. */
-        return grant->original == target->original ||
-               (target->parent != NULL && grant->original == target->parent->original);
+        return is_same_access(grant, target) || (target->parent != NULL && is_same_access(grant, target->parent));
     default:
         return command_covers_grant(command, grant);
     }
@@ -218,14 +223,14 @@ void exposures_check_barrier(const struct command_run *command, const struct lap
 static bool is_exposed(const struct known_exposure *known, const struct access *access)
 {
     if (known->session != NULL)
-        return access->point == known->point && access->grant->original == known->session->access->grant->original;
+        return access->point == known->point && is_same_access(access->grant, known->session->access->grant);
     if (known->opened.kind == EXPOSURE_RESTORE)
         return access->grant->is_from_old_epoch;
     if (known->opened.point.len > 0 && access->point != known->point)
         return false;
     struct slice grants = known->opened.grants;
     for (const struct known_grant *grant; (grant = take_grant(&grants)) != NULL;)
-        if (grant->original == access->grant->original)
+        if (is_same_access(grant, access->grant))
             return true;
     return known->opened.widened;
 }

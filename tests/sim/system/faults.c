@@ -351,6 +351,26 @@ static void inject_transient_points(void *unused)
         points_run_transient(grant);
 }
 
+/* Cuts a point off until its instance is deregistered. breaks.c then delays the activation of its next instance. */
+static void inject_reregistration(void *arg)
+{
+    struct enforcement_point *point = arg;
+    const struct host *host = point->host;
+    thread_sleep(sim_between(SECOND, 6 * SECOND));
+    struct fault *fault = faults_record(WITH_POINT_PARTITION, point);
+    oracle_check_leases();
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        add_partition(host, cluster.nodes[i].host, 1);
+    while (sim_now_us() < world.active_until_us && instance_has_guard(point->instance) &&
+           !history_has_lease_expiry(point->instance->guard->instance))
+        thread_sleep(20 * MILLISECOND);
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        add_partition(host, cluster.nodes[i].host, -1);
+    while (world.n_operators > 0)
+        thread_sleep(20 * MILLISECOND);
+    fault->ended_us = sim_now_us();
+}
+
 /* The first distinct exposure reports of the run. */
 static struct command kept_reports[64];
 static uint32_t n_kept_reports;
@@ -394,6 +414,8 @@ void faults_run(void *unused)
         threads[n++] = thread_spawn(inject_transient_points, NULL);
     if (feature_is_enabled(WITH_DELAYED_REPORTS))
         threads[n++] = thread_spawn(inject_delayed_reports, NULL);
+    for (uint32_t i = 0; i < world.n_points && feature_is_enabled(WITH_SLOW_ACTIVATION); i++)
+        threads[n++] = thread_spawn(inject_reregistration, &world.points[i]);
     for (;;) {
         if (thread_wait(&command_began, sim_now_us() + sim_between(0, 2 * gap_us)))
             thread_sleep(sim_spread(100, SECOND));

@@ -87,7 +87,9 @@
     X(WITH_ROLLBACK, "rollback", 5)                                                                                    \
     X(WITH_FALSE_HINTS, "false-hints", 20)                                                                             \
     X(WITH_LOST_HINTS, "lost-hints", 20)                                                                               \
-    X(WITH_DELAYED_REPORTS, "delayed-reports", 0)
+    X(WITH_DELAYED_REPORTS, "delayed-reports", 0)                                                                      \
+    X(WITH_SLOW_ACTIVATION, "slow-activation", 0)                                                                      \
+    X(WITH_SLOW_SUBSCRIBER, "slow-subscriber", 0)
 
 #define FEATURE_IDENTIFIER(identifier, name, percent) identifier,
 enum feature { FEATURES(FEATURE_IDENTIFIER) FEATURE_COUNT };

@@ -4,8 +4,10 @@
 #include <stdio.h>
 
 #include "base/minmax.h"
+#include "client/lib/api.h"
 #include "node/core/core_audit.h"
 #include "tests/sim/system/availability.h"
+#include "tests/sim/system/breaks.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/exposures.h"
 #include "tests/sim/system/oracle.h"
@@ -16,6 +18,9 @@
 /* Maximum age of a committed event that a progress message omits: the 2 s of G7, and 100 ms for the difference between
  * two nodes' estimates of cluster time. */
 #define UNDELIVERED_MS_MAX 2100
+#define PROGRESS_MS 1000
+/* Maximum age of an undelivered event when liblapse calls on_progress (docs/reference/watch.md), with clock drift. */
+#define FRESH_US_MAX ((PROGRESS_MS + 2000) * MILLISECOND * 102 / 100)
 
 static struct {
     struct recorded_event {
@@ -23,6 +28,7 @@ static struct {
         enum store_event_type type;
         int64_t time_ms;
         int64_t applied_ms; /* Cluster time at which the first node applied it, which is after its commit. */
+        int64_t applied_us; /* The same moment in simulated time. */
         const struct known_grant *grant; /* NULL unless the event changes a grant. */
         enum grant_state state;
         int bulk_revocations; /* Number of bulk revocations in progress after this event. */
@@ -158,6 +164,7 @@ static void record_event(const struct store_event *event, int64_t now_ms)
                                                               .type = event->type,
                                                               .time_ms = event->time_ms,
                                                               .applied_ms = max_i64(now_ms, event->time_ms),
+                                                              .applied_us = sim_now_us(),
                                                               .bulk_revocations = bulk_revocations};
     history.time_ms = max_i64(history.time_ms, event->time_ms);
     if (event->grant != NULL && availability_owns_subject(event->grant->subject))
@@ -290,6 +297,21 @@ static void on_progress(void *arg, uint64_t epoch, uint64_t revision, int64_t ti
     if (age_ms > UNDELIVERED_MS_MAX)
         oracle_report(GAPLESS_WATCH, "a progress message omits revision %" PRIu64 ", committed %" PRId64 " ms earlier",
                       subscriber.revision + 1, age_ms);
+    const int64_t age_us = sim_now_us() - history.events[subscriber.revision + 1].applied_us;
+    if (age_us > FRESH_US_MAX)
+        oracle_report(GAPLESS_WATCH,
+                      "the watch counts as fresh without revision %" PRIu64 ", committed %" PRId64 " ms ago",
+                      subscriber.revision + 1, age_us / MILLISECOND);
+}
+
+WRAP(lapse_result, codec_decode,
+     (const struct codec_message *schema, struct slice bytes, void *out, struct lapse_error *error))
+{
+    const lapse_result result = __real_codec_decode(schema, bytes, out, error);
+    const struct watch_message *message = out;
+    if (is_broken(BREAK_FRESHNESS) && schema == &schema_watch_message && lapse_is_ok(result) && message->has_progress)
+        on_progress(NULL, message->epoch, message->progress.revision, message->progress.time_ms);
+    return result;
 }
 
 static void on_resync(void *arg, const char *reason)
@@ -333,15 +355,32 @@ static void run_subscriber(void *arg)
                                                            .on_snapshot_grant = on_snapshot_grant,
                                                            .on_snapshot_end = on_snapshot_end,
                                                            .on_progress = on_progress};
-    const struct lapse_watch_options options = {.snapshot = true, .progress_ms = 1000};
+    const struct lapse_watch_options options = {.snapshot = true, .progress_ms = PROGRESS_MS};
     struct lapse_watch *watch;
     struct lapse_error error;
     if (!lapse_is_ok(lapse_watch_start(cluster_connect(OPERATOR, NULL), &options, &callbacks, NULL, &watch, &error)))
         oracle_abort("lapse_watch_start", &error);
 }
 
+/* Makes the subscriber's link slower than its stream for as long as users are active, and then drops the backlog. */
+static void throttle_subscriber(void *host)
+{
+    thread_sleep(SECOND);
+    const int64_t bytes_per_second = sim_spread(500, 5000);
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        network_route(cluster.nodes[i].host, host)->bytes_per_second = bytes_per_second;
+    thread_sleep(world.active_until_us - sim_now_us());
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        *network_route(cluster.nodes[i].host, host) = (struct route){0};
+    network_reset_connections(host);
+}
+
 void history_start_subscriber(struct host *host)
 {
+    if (feature_is_enabled(WITH_SLOW_SUBSCRIBER)) {
+        host = host_new("subscriber", 0);
+        (void)thread_spawn(throttle_subscriber, host);
+    }
     (void)process_start(host, "subscriber", run_subscriber, NULL);
 }
 

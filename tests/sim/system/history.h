@@ -26,7 +26,7 @@ void history_begin_epoch(uint64_t revision);
 void history_freeze(void);
 bool history_is_frozen(void);
 
-/* Starts a process on `host` that watches all events with liblapse. */
+/* Starts a process on `host` that watches all events with liblapse. A slow subscriber gets its own host. */
 void history_start_subscriber(struct host *host);
 bool history_subscriber_has_caught_up(void);
 

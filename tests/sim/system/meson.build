@@ -17,6 +17,8 @@ test('sim of the system', system_sim, args: ['--seeds', '10'], suite: 'quick', t
 
 # The seeds are fixed; scripts/test --all adds new ones to the tests that are named after a guarantee.
 short_runs = ['--without', 'restore,rollback,long-leases,far-regions,transient-points,bursts']
+synchronizing_runs = [short_runs, '--with', 'slow-activation,extensions,kept-sessions,stuck-sessions',
+                      '--without', 'faults,five-nodes,many-derived-grants,low-limits,checker']
 system_tests = {
   'sim G5 the barrier': ['--seeds', '200'],
   # Without faults, more commands succeed, and each success is checked.
@@ -30,14 +32,17 @@ system_tests = {
   'sim false hints deny no access': ['--first', '10001', '--seeds', '12', '--with', 'false-hints',
                                      '--without', 'faults,restore,rollback,far-regions,transient-points,bursts'],
   'sim G5 with lost, late and false hints': ['--first', '11001', '--seeds', '12', '--with', 'false-hints,lost-hints,node-pause,node-partition', short_runs],
+  'sim G5 while points are synchronizing': ['--first', '12001', '--seeds', '12', synchronizing_runs],
   'sim G6 fail closed': ['--first', '1001', '--seeds', '40', '--with', 'node-partition,point-partition,quorum-loss'],
   'sim G6 between regions': ['--first', '2001', '--seeds', '15', '--with', 'far-regions'],
   'sim G7 gapless': ['--first', '3001', '--seeds', '40', '--with', 'snapshots,node-partition,node-kill'],
+  'sim G7 with a slow subscriber': ['--first', '13001', '--seeds', '5', '--with', 'slow-subscriber', short_runs],
   'sim G10 restore': ['--first', '4001', '--seeds', '15', '--with', 'restore', '--without', 'rollback'],
   'sim G10 rollback': ['--first', '5001', '--seeds', '15', '--with', 'rollback'],
   # One seed of these profiles costs as much as ten of the others, so their names exclude them from the runs with new seeds.
   'sim of G11 under load': ['--seeds', '5', '--with', 'sustained-load,distant-points'],
   'sim of G11 with large batches': ['--seeds', '4', '--with', 'large-batch,distant-points'],
+  'sim of G11 with large snapshots under load': ['--seeds', '1', '--with', 'large-batch,sustained-load,distant-points'],
   'sim of G11 with a lost node': ['--seeds', '4', '--with', 'sustained-load,lost-node'],
   'sim of G11 with slow syncs': ['--seeds', '4', '--with', 'sustained-load,slow-syncs,lost-node'],
   'sim of G5 under load and faults': ['--seeds', '4', '--with', 'sustained-load,distant-points,node-kill,point-partition,point-pause'],
@@ -54,6 +59,7 @@ exposure_runs = [small_runs, '--without', 'low-limits,checker']
 stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
 system_breaks = {
   'ring': short_runs,
+  'freshness': [short_runs, '--with', 'slow-subscriber', '--without', 'faults'],
   'lease-point': short_runs,
   'lease-node': short_runs,
   'lease-term': short_runs,
@@ -64,6 +70,9 @@ system_breaks = {
   'lag': ['--with', 'sustained-load,distant-points'],
   'first-sync': ['--with', 'large-batch,distant-points'],
   'activation': short_runs,
+  'early-move': synchronizing_runs,
+  'early-evidence': synchronizing_runs,
+  'snapshot-events': ['--with', 'large-batch,sustained-load,distant-points'],
   'pacing': ['--with', 'large-batch,distant-points'],
   'ack': short_runs,
   'move': [short_runs, '--with', 'false-hints', '--without', 'faults'],

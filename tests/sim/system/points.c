@@ -625,7 +625,9 @@ static void add_point(enum point_kind kind)
 
 void points_add(void)
 {
-    add_point(sim_below(POINT_CHECKER));
+    /* An agent keeps its sessions for the whole outage. */
+    const bool is_agent = feature_is_enabled(WITH_SLOW_ACTIVATION) && sim_chance(60);
+    add_point(is_agent ? POINT_AGENT : sim_below(POINT_CHECKER));
 }
 
 void points_create(void)

@@ -178,6 +178,8 @@ struct known_grant *workload_request_plain_grant(struct lapse_client *client, co
  * deadline. */
 static int64_t draw_duration_ms(void)
 {
+    if (feature_is_enabled(WITH_SLOW_ACTIVATION))
+        return sim_between(5000, 12000); /* The grant expires while its point is synchronizing again. */
     return feature_is_enabled(WITH_SHORT_GRANTS) && sim_chance(60) ? sim_between(1000, 8000)
                                                                    : sim_between(61000, 200000);
 }
@@ -238,6 +240,21 @@ static void extend_grant(struct lapse_client *client, const char *subject)
                             &(struct lapse_request_args){.extends = next->id_text, .duration_ms = draw_duration_ms()});
 }
 
+/* Requests an unrelated grant for some of the subject's accesses that a point keeps without a lease. */
+static void overlap_kept_accesses(struct lapse_client *client, const char *subject)
+{
+    for (uint32_t i = 0; i < world.n_accesses; i++) {
+        const struct access *access = world.accesses[i];
+        if (access->closed_us > sim_now_us() && access->grant->ended_us == FOREVER &&
+            strcmp(access->grant->subject, subject) == 0 && !instance_is_deciding(access->point->instance) &&
+            sim_chance(30))
+            (void)request_grant(client, &(struct lapse_request_args){.subject = subject,
+                                                                     .resource = access->grant->resource,
+                                                                     .duration_ms = HOUR_MS,
+                                                                     .policy = PLAIN_POLICY});
+    }
+}
+
 void workload_run(void *arg)
 {
     struct person *person = arg;
@@ -254,6 +271,8 @@ void workload_run(void *arg)
         }
         if (feature_is_enabled(WITH_EXTENSIONS))
             extend_grant(client, subject);
+        if (feature_is_enabled(WITH_SLOW_ACTIVATION))
+            overlap_kept_accesses(client, subject);
         if (sim_chance(70))
             request_new_grant(client, person, subject);
         thread_sleep(sim_between(100 * MILLISECOND, 1800 * MILLISECOND));
