@@ -436,11 +436,14 @@ class Link:
             chunks.put(None)
 
     def send(self, chunks, target, is_limited):
+        idle_at = 0
         for due, data in iter(chunks.get, None):
-            time.sleep(max(0, due - time.monotonic()))
+            idle_at = max(idle_at, due)
+            if (delay := idle_at - time.monotonic()) > 0:
+                time.sleep(delay)
             target.sendall(data)
             if is_limited and (rate := self.rate):
-                time.sleep(len(data) / rate)
+                idle_at += len(data) / rate
         target.shutdown(socket.SHUT_RDWR)
 
     def close(self):
