@@ -268,11 +268,8 @@ static const struct replica_observer replica_observer = {
 static void on_storage_done(void *arg, struct storage_job *job)
 {
     struct core *core = arg;
-    if (log_position_advance(&core->directory.position, job)) {
-        core->directory.has_unsent = true;
-        if (!core->closing)
-            peers_set_position(core->peers, core->directory.position);
-    }
+    if (log_position_advance(&core->directory.position, job) && !core->closing)
+        peers_set_position(core->peers, core->directory.position);
     replica_storage_done(core->replica, job);
 }
 

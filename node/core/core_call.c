@@ -500,6 +500,13 @@ static bool has_leader(const struct core_call *call)
     return status.leader != 0;
 }
 
+static bool reaches_majority(const struct core *core)
+{
+    struct diagnosis diagnosis;
+    core_health_diagnose(core, &diagnosis);
+    return diagnosis_reaches_majority(&diagnosis);
+}
+
 static void refuse_without_quorum(struct core_call *call)
 {
     const char *why = "no leader yet: an election requires more than half of the nodes to be running and connected. "
@@ -511,6 +518,9 @@ static void refuse_without_quorum(struct core_call *call)
         why = "this node's disk is stalled: use another node";
     else if (has_leader(call))
         why = "timeout: no quorum responded. Retry, or check `lapse cluster status`";
+    else if (reaches_majority(call->core))
+        why = "no leader yet: more than half of the nodes are running and connected, but no election has succeeded. "
+              "Retry, or check `lapse cluster status` for slow disks, pauses and network problems";
     core_call_refuse(call, LAPSE_UNAVAILABLE, why);
 }
 

@@ -38,6 +38,26 @@ static void fill_member(const struct core *core, const struct replica_member *me
     node->level = program.level;
 }
 
+static void fill_health(const struct core *core, lapse_v1_StatusResponse *message)
+{
+    struct diagnosis diagnosis;
+    core_health_diagnose(core, &diagnosis);
+    CHECK(diagnosis.n_members == message->nodes_count);
+    for (uint32_t i = 0; i < diagnosis.n_members; i++) {
+        const struct diagnosis_member *member = &diagnosis.members[i];
+        lapse_v1_NodeStatus *node = &message->nodes[i];
+        node->sync_us = (uint64_t)member->sync_us;
+        node->pause_ms = member->health.pause_ms;
+        node->round_trip_us = (uint64_t)member->round_trip_us;
+        node->log_index = member->health.log_index;
+        node->lag_entries = member->lag_entries;
+        CHECK(slice_to_cstr(slice_str(diagnosis_condition_name(member->condition)), node->condition,
+                            sizeof node->condition));
+        CHECK(slice_to_cstr(slice_str(member->problem), node->problem, sizeof node->problem));
+    }
+    CHECK(slice_to_cstr(slice_str(diagnosis.verdict), message->verdict, sizeof message->verdict));
+}
+
 static void fill_replica(struct core *core, lapse_v1_StatusResponse *message)
 {
     struct replica_status status;
@@ -133,6 +153,7 @@ void core_cluster_status(struct core_call *call)
     message->ca_expires_ms = tls_identity_authority_validity(peers_identity(call->core->peers)).until_s * 1000;
     message->watchers = (uint64_t)metric_get(METRIC_WATCHERS);
     fill_replica(call->core, message);
+    fill_health(call->core, message);
     fill_store(core_call_store(call), message);
     fill_epoch(core_call_store(call), message);
     const struct cluster_time *time = store_cluster_time(core_call_store(call));

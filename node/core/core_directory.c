@@ -7,7 +7,6 @@
 #include "base/clock.h"
 #include "node/core/core_internal.h"
 
-#define SEND_INTERVAL_MS 1000
 /* The log positions that other nodes have reported are saved in the file `homes` only at shutdown. This second file is
  * written periodically, and preserves the positions across a crash. */
 #define LATEST "homes.latest"
@@ -55,10 +54,6 @@ static bool is_due(bool wanted, int64_t *last_ms, int64_t every_ms)
 void core_directory_housekeep(struct core *core)
 {
     struct side_file *latest = &core->directory.latest;
-    if (is_due(core->directory.has_unsent, &core->directory.sent_ms, SEND_INTERVAL_MS)) {
-        core->directory.has_unsent = false;
-        peers_send_position(core->peers);
-    }
     if (side_file_is_free(latest) && is_due(core->directory.has_unsaved, &core->directory.saved_ms, SAVE_MS)) {
         core->directory.has_unsaved = false;
         buf_clear(&latest->image);

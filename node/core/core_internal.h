@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 
 #include "node/core/core.h"
+#include "node/core/core_health.h"
 #include "node/core/core_memory.h"
 #include "node/limits.h"
 #include "node/shared/renewal_gate.h"
@@ -53,10 +54,8 @@ struct core {
     struct directory_ids directory_ids;
     struct {
         struct log_position position; /* Position of this node's log. */
-        /* `has_unsent`: this node's new log position was not sent to the peers yet. `has_unsaved`: a peer's new log
-         * position was not saved yet. */
-        bool has_unsent, has_unsaved;
-        int64_t sent_ms, saved_ms;
+        bool has_unsaved;             /* A peer's new log position was not saved yet. */
+        int64_t saved_ms;
         struct side_file latest;
     } directory;                       /* core_directory.c */
     uint64_t dialled[2 * LIMIT_PEERS]; /* The configured peers: members, and other nodes that the replica accepts. */
@@ -126,6 +125,7 @@ struct core {
     } points; /* core_point.c */
 
     struct core_memory memory; /* core_memory.c */
+    struct core_health health; /* core_health.c */
 
     uint64_t housekeeping_rounds;
     bool events_waiting; /* The ring has grown since the edges were last woken. */

@@ -13,6 +13,7 @@
 #include "proto/api/health.h"
 
 #define HOUSEKEEPING_MS 100
+_Static_assert(HOUSEKEEPING_MS == HEALTH_ROUND_MS, "each round of housekeeping is a round of core_health.c");
 /* Number of housekeeping rounds between two full checks of free space and memory. */
 #define SPACE_ROUNDS 10
 /* A readiness check fails if no quorum responds within PROBE_TIMEOUT_MS plus PROBE_TRIPS round trips. The four round
@@ -196,6 +197,7 @@ static void on_housekeeping(uv_timer_t *timer)
     bool low = log_is_low_on_space(core->log) || core_audit_is_full(core);
     set_gauges(core);
     core_disk_check(core);
+    core_health_housekeep(core);
     core_space_check(core, low);
     core_memory_update(core, (uint64_t)metric_get(METRIC_STORE_BYTES), closely);
     promote_newcomers(core);

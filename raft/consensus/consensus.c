@@ -83,6 +83,11 @@ uint64_t consensus_commit(const struct consensus *core)
     return core->commit;
 }
 
+uint64_t consensus_stored(const struct consensus *core)
+{
+    return core->raft.last_stored;
+}
+
 bool consensus_installing(const struct consensus *core)
 {
     return core->raft.snapshot.installing;

@@ -156,6 +156,8 @@ uint64_t consensus_leader(const struct consensus *core); /* Returns 0 if the lea
 /* Returns the commit index, which never decreases. It may exceed the last index of the in-memory log while a snapshot
  * is being installed. */
 uint64_t consensus_commit(const struct consensus *core);
+/* Returns the index up to which the local log is durable. */
+uint64_t consensus_stored(const struct consensus *core);
 bool consensus_installing(const struct consensus *core);
 bool consensus_change_pending(const struct consensus *core);
 /* On the leader, returns the index up to which the log of node `id` matches the leader's. */

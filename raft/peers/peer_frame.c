@@ -22,7 +22,14 @@ enum {
     HELLO_MEMBERS = 13,
     HELLO_MEMBERS_INDEX = 14,
     HELLO_CLIENT_ENDPOINT = 15,
-    HELLO_LOGIN_PORT = 16
+    HELLO_LOGIN_PORT = 16,
+    HELLO_HAS_HEALTH = 17,
+    HELLO_APPLIED_INDEX = 18,
+    HELLO_SYNC_US = 19,
+    HELLO_DISK_STALLED_MS = 20,
+    HELLO_PAUSE_MS = 21,
+    HELLO_LONG_PAUSES = 22,
+    HELLO_SLOW_MEMBERS = 23
 };
 
 lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
@@ -44,12 +51,25 @@ lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
     wire_put_bytes(&writer, HELLO_MEMBERS, hello->members);
     wire_put_uint(&writer, HELLO_MEMBERS_INDEX, hello->members_index);
     wire_put_bytes(&writer, HELLO_CLIENT_ENDPOINT, hello->client_endpoint);
+    wire_put_uint(&writer, HELLO_HAS_HEALTH, hello->health.is_known);
+    wire_put_uint(&writer, HELLO_APPLIED_INDEX, hello->health.log_index);
+    wire_put_uint(&writer, HELLO_SYNC_US, hello->health.sync_us);
+    wire_put_uint(&writer, HELLO_DISK_STALLED_MS, hello->health.disk_stalled_ms);
+    wire_put_uint(&writer, HELLO_PAUSE_MS, hello->health.pause_ms);
+    wire_put_uint(&writer, HELLO_LONG_PAUSES, hello->health.long_pauses);
+    wire_put_uint(&writer, HELLO_SLOW_MEMBERS, hello->health.slow_members);
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
 static bool is_short_text(const struct wire_field *field, size_t size)
 {
     return field->type == WIRE_BYTES && field->bytes.len < size && slice_is_text(field->bytes, false);
+}
+
+static bool decode_uint32(const struct wire_field *field, uint32_t *value)
+{
+    *value = (uint32_t)field->value;
+    return field->type == WIRE_VARINT && field->value <= UINT32_MAX;
 }
 
 static bool decode_field(const struct wire_field *field, struct peer_hello *hello)
@@ -103,6 +123,22 @@ static bool decode_field(const struct wire_field *field, struct peer_hello *hell
     case HELLO_CLIENT_ENDPOINT:
         hello->client_endpoint = field->bytes;
         return is_short_text(field, PEER_ENDPOINT_SIZE);
+    case HELLO_HAS_HEALTH:
+        hello->health.is_known = field->value != 0;
+        return field->type == WIRE_VARINT;
+    case HELLO_APPLIED_INDEX:
+        hello->health.log_index = field->value;
+        return field->type == WIRE_VARINT;
+    case HELLO_SYNC_US:
+        return decode_uint32(field, &hello->health.sync_us);
+    case HELLO_DISK_STALLED_MS:
+        return decode_uint32(field, &hello->health.disk_stalled_ms);
+    case HELLO_PAUSE_MS:
+        return decode_uint32(field, &hello->health.pause_ms);
+    case HELLO_LONG_PAUSES:
+        return decode_uint32(field, &hello->health.long_pauses);
+    case HELLO_SLOW_MEMBERS:
+        return decode_uint32(field, &hello->health.slow_members);
     default:
         return true; /* Skip a field of a newer release. */
     }

@@ -8,7 +8,7 @@
  *    2 cluster ID            7, 8 log position                 13, 14 latest applied configuration, its index
  *    3 node ID                  9 highest feature level            15 client endpoint
  *    4 instance (fixed64)      10 release                          16 login port
- *    5 refusal
+ *    5 refusal                                                 17-23 health (peer_health.h)
  *
  * Unknown fields from a newer release are skipped only in a Hello. In other frames, new fields require a new feature
  * level. The instance is a random number per process, which distinguishes a process that reconnects from a second
@@ -20,6 +20,7 @@
 #include "base/wire.h"
 #include "raft/log/log.h"
 #include "raft/peers/directory_ids.h"
+#include "raft/peers/peer_health.h"
 
 #define PEER_PROTOCOL_VERSION 2
 #define PEER_PROTOCOL_VERSION_PREVIEW 1 /* The protocol of releases 0.1 to 0.4. */
@@ -54,6 +55,7 @@ struct peer_hello {
     struct slice members;
     uint64_t members_index;
     struct slice client_endpoint; /* "host:port", or empty. */
+    struct peer_health health;
 };
 
 /* Appends the message without a frame header. It fails only if the buffer reaches its limit. */

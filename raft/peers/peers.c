@@ -511,6 +511,20 @@ void peers_set_position(struct peers *peers, struct log_position position)
     peers->position = position;
 }
 
+void peers_set_health(struct peers *peers, const struct peer_health *health)
+{
+    peers->health = *health;
+}
+
+bool peers_last_hello(const struct peers *peers, uint64_t id, struct peer_last_hello *hello)
+{
+    const struct peer *peer = peers_find(peers, id);
+    if (peer == NULL || !can_send(peer))
+        return false;
+    *hello = peer->out->last_hello;
+    return true;
+}
+
 void peers_send_position(struct peers *peers)
 {
     struct link *link;

@@ -12,7 +12,7 @@
  * - Another process with the same identity is still connected. A process that reconnects replaces its own old
  *   connection.
  *
- * After the first Hello, the accepting side sends only further Hellos, which report its log's position.
+ * After the first Hello, the accepting side sends only further Hellos, which report its log's position and its health.
  *
  * Everything runs on the loop's thread. No callback runs inside a call to these functions. Unless noted otherwise,
  * callbacks may call any of them, including peers_close. */
@@ -21,6 +21,7 @@
 
 #include "net/tls/tls.h"
 #include "raft/peers/directory_ids.h"
+#include "raft/peers/peer_health.h"
 
 struct peers;
 
@@ -42,7 +43,7 @@ struct peers_handler {
      * accepted. The callback may block for a small write, and must not call any function of this module. */
     lapse_result (*on_directory)(void *arg, uint64_t id, const struct directory_claim *claim,
                                  struct lapse_error *error);
-    /* Receives later reports of the peer's directory on an established link. May be NULL. */
+    /* Receives later reports of the peer's directory on an established link, if its position has advanced. May be NULL. */
     void (*on_progress)(void *arg, uint64_t id, const struct directory_claim *claim);
     /* Returns true if a node whose highest feature level is `level` is too old for the cluster. The node is then
      * rejected with that reason. If the callback is NULL, no node is too old. The callback must not call any function
@@ -99,8 +100,17 @@ void peers_send(struct peers *peers, uint64_t to, struct slice frame);
 /* Sets the durable log position that later Hellos carry. Call it before sending anything else that reveals the
  * position. */
 void peers_set_position(struct peers *peers, struct log_position position);
-/* Sends this node's durable log position to all nodes that have a link to this node. */
+/* Sets the measurements that later Hellos carry. */
+void peers_set_health(struct peers *peers, const struct peer_health *health);
+/* Sends this node's durable log position and health to all nodes that have a link to this node. */
 void peers_send_position(struct peers *peers);
+/* The latest Hello of a peer. peers_last_hello returns false unless the outgoing link to node `id` is up. */
+struct peer_last_hello {
+    struct log_position position;
+    struct peer_health health;
+    uint64_t received_ms; /* uv_now when it arrived. */
+};
+bool peers_last_hello(const struct peers *peers, uint64_t id, struct peer_last_hello *hello);
 /* Returns the number of frames to `id` that were dropped since peers_set, or 0 for an unknown peer. */
 uint64_t peers_dropped(const struct peers *peers, uint64_t id);
 /* Sets the cluster ID of a joining node, and closes the links to nodes of other clusters. */

@@ -61,6 +61,7 @@ void peers_link_hello(struct link *link, const char *refusal)
                                .position = peers->position,
                                .login_port = peers->login_port,
                                .found = peers->found,
+                               .health = peers->health,
                                .level = level_newest(),
                                .release = slice_str(peers->release),
                                .client_endpoint = slice_str(peers->client_endpoint)};
@@ -204,6 +205,11 @@ static void report_members(const struct link *link, const struct peer_hello *hel
         peers->handler.on_members(peers->arg, link->id, hello->members_index, hello->members);
 }
 
+static void record_hello(struct link *link, const struct peer_hello *hello)
+{
+    link->last_hello = (struct peer_last_hello){hello->position, hello->health, uv_now(link->peers->loop)};
+}
+
 static void handle_hello(struct link *link, struct slice frame)
 {
     struct peer_hello hello = {0};
@@ -226,6 +232,7 @@ static void handle_hello(struct link *link, struct slice frame)
         return;
     }
     link->instance = hello.instance;
+    record_hello(link, &hello);
     CHECK(slice_to_cstr(hello.cluster, link->cluster, sizeof link->cluster));
     if (!link->outgoing)
         peers_link_hello(link, "");
@@ -237,7 +244,7 @@ static void handle_hello(struct link *link, struct slice frame)
 }
 
 /* Handles a frame on an established outgoing link, where the peer may send only Hello frames that report its log
- * position. */
+ * position and its health. */
 static void handle_progress(struct link *link, struct slice frame)
 {
     const struct peers *peers = link->peers;
@@ -248,7 +255,9 @@ static void handle_progress(struct link *link, struct slice frame)
         return;
     }
     const struct directory_claim claim = claim_of(&hello);
-    if (peers->handler.on_progress != NULL && !peers->closing)
+    const bool has_advanced = log_position_is_behind(link->last_hello.position, hello.position);
+    record_hello(link, &hello);
+    if (has_advanced && peers->handler.on_progress != NULL && !peers->closing)
         peers->handler.on_progress(peers->arg, link->id, &claim);
     report_members(link, &hello);
 }

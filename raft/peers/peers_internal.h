@@ -45,6 +45,7 @@ struct link {
     uint64_t instance;
     char cluster[CLUSTER_ID_SIZE];
     struct validity certificate; /* Validity of the peer's certificate. */
+    struct peer_last_hello last_hello;
     struct peer_frame_reader reader;
     struct lapse_error why; /* The local reason for closing, which overrides the stream's. */
     LIST_ENTRY(link) entry;
@@ -56,6 +57,7 @@ struct peers {
     char cluster[CLUSTER_ID_SIZE];
     uint64_t instance, directory_id;
     struct log_position position, found;
+    struct peer_health health;
     char release[PEER_RELEASE_SIZE], client_endpoint[PEER_ENDPOINT_SIZE];
     uint64_t random;
     uint16_t login_port;

@@ -567,6 +567,7 @@ void replica_get_status(const struct replica *replica, struct replica_status *st
         .term = replica->term,
         .commit_index = consensus_commit(replica->core),
         .applied_index = replica->applied,
+        .stored_index = consensus_stored(replica->core),
         .last_index = tail_last(consensus_tail(replica->core)),
         .snapshot_index = consensus_tail(replica->core)->snapshot_index,
         .time_ms = upper == 0 ? 0 : upper / 1000 + 1,

@@ -309,8 +309,9 @@ void replica_pause_timers(struct replica *replica, bool is_paused);
 struct replica_status {
     enum replica_state state;
     uint64_t id, leader, term, commit_index, applied_index, last_index, snapshot_index;
-    int64_t time_ms;    /* Upper bound of cluster time, or 0 if it is not known yet. */
-    int64_t reached_ms; /* The cluster time that this or an earlier process has reached, or 0. */
+    uint64_t stored_index; /* The index up to which the local log is durable. */
+    int64_t time_ms;       /* Upper bound of cluster time, or 0 if it is not known yet. */
+    int64_t reached_ms;    /* The cluster time that this or an earlier process has reached, or 0. */
     uint64_t writes_waiting, reads_waiting;
     int64_t disk_stalled_ms; /* Time for which pending log writes have made no progress, or 0. */
     /* The disk is hung. A leader then transfers leadership, and a follower cannot acknowledge entries. */
@@ -323,6 +324,13 @@ struct replica_status {
     uint64_t snapshots_taken, snapshots_installed;
 };
 void replica_get_status(const struct replica *replica, struct replica_status *status);
+/* How another node responds to this one. All members are 0 before the first frame to or from that node. */
+struct replica_peer_status {
+    uint64_t life;         /* The ID of its process (replica_life), or 0 if it has sent no frame yet. */
+    int64_t round_trip_us; /* Shortest recent round trip, capped at one second, or 0 if it is unknown. */
+    int64_t awaited_us;    /* Boot time of the oldest heartbeat or probe that it has not responded to, or 0. */
+};
+struct replica_peer_status replica_get_peer_status(const struct replica *replica, uint64_t id);
 /* Returns the number of current members and sets `*members`, which is valid until the driver's next call. */
 uint32_t replica_members(const struct replica *replica, const struct replica_member **members);
 

@@ -52,9 +52,10 @@ struct peer {
     int64_t warned_us; /* Time of the last warning about the peer's wall clock, or INT64_MIN. */
     /* Shortest round trip to the peer in the current and in the previous measurement window, or 0. */
     int64_t trips_us[2];
-    int64_t window_us;  /* Start of the current window. */
-    uint64_t rtt_stamp; /* Timestamp of the unanswered frame that measures a round trip, or 0. */
-    int64_t full_us;    /* Time at which the peer last reported a full disk, or 0. */
+    int64_t window_us;      /* Start of the current window. */
+    uint64_t rtt_stamp;     /* Timestamp of the unanswered frame that measures a round trip, or 0. */
+    uint64_t awaited_stamp; /* Timestamp of the oldest heartbeat or probe that the peer has not echoed, or 0. */
+    int64_t full_us;        /* Time at which the peer last reported a full disk, or 0. */
     /* The last acknowledgement that this node sent to the peer. The term is 0 if there is none or after a rejection. */
     uint64_t acked, acked_term;
     int64_t repeated_us;    /* Time at which an identical acknowledgement was last resent. */

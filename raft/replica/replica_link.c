@@ -8,9 +8,9 @@
 #include "base/check.h"
 
 #define WARN_EVERY_US (60ll * 1000 * 1000)
-#define MEASURE_EVERY_US (1000ll * 1000)
+#define MEASURE_EVERY_US (250ll * 1000)
 /* A response may be delayed by a disk or by packet loss, so the shortest round trip within this window is used. */
-#define WINDOW_US (10 * MEASURE_EVERY_US)
+#define WINDOW_US (10ll * 1000 * 1000)
 /* Minimum interval between identical acknowledgements, which is half of the default heartbeat interval. */
 #define REPEAT_US (5ll * 1000)
 /* Upper bound of a real round trip, even around the world by satellite. */
@@ -78,6 +78,8 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
         peer->unanswered_us = replica->now.boot_us;
     if (peer->rtt_stamp == 0 && is_answered_at_once(message))
         peer->rtt_stamp = message->envelope.stamp;
+    if (peer->awaited_stamp == 0 && is_answered_at_once(message))
+        peer->awaited_stamp = message->envelope.stamp;
     struct buf frame;
     buf_init(&frame, LIMIT_PEER_FRAME);
     lapse_result result = frame_encode(message, &frame);
@@ -151,6 +153,8 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
         replica->silent.members = envelope->silent_members;
         replica->silent.term = envelope->term;
     }
+    if (peer->life != envelope->life || (uint64_t)replica_echo_us(replica, envelope) >= peer->awaited_stamp)
+        peer->awaited_stamp = 0;
     if (peer->life != envelope->life || peer->stamp < envelope->stamp) {
         peer->life = envelope->life;
         peer->stamp = envelope->stamp;
@@ -185,6 +189,16 @@ int64_t replica_round_trip_us(const struct replica *replica, uint64_t id)
         return trip_us < ROUND_TRIP_US_MAX ? trip_us : ROUND_TRIP_US_MAX;
     }
     return 0;
+}
+
+struct replica_peer_status replica_get_peer_status(const struct replica *replica, uint64_t id)
+{
+    for (const struct peer *peer = replica->peers; peer < replica->peers + replica->n_peers; peer++)
+        if (peer->id == id)
+            return (struct replica_peer_status){.life = peer->life,
+                                                .round_trip_us = replica_round_trip_us(replica, id),
+                                                .awaited_us = (int64_t)peer->awaited_stamp};
+    return (struct replica_peer_status){0};
 }
 
 void replica_measure(struct replica *replica)

@@ -1,0 +1,221 @@
+#include "node/core/core_health.h"
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/histogram.h"
+#include "base/minmax.h"
+#include "node/core/core_internal.h"
+#include "node/shared/member_metrics.h"
+
+#define REPORT_INTERVAL_MS 1000
+/* An idle node's sync latency becomes unknown after this time, so that a past problem is not reported indefinitely. */
+#define SYNC_VALID_MS 60000
+/* A response is overdue after this time plus two round trips. A TCP retransmission timeout takes at least 200 ms. */
+#define RESPONSE_MS 100
+/* A member is slow if its response was overdue in this many of the last 64 rounds. */
+#define OVERDUE_ROUNDS_MIN 4
+/* Time after a member's start until all reports reflect its new process. */
+#define NEW_MEMBER_MS (2 * REPORT_INTERVAL_MS)
+
+static uint32_t clamp_u32(int64_t value)
+{
+    return (uint32_t)min_i64(max_i64(value, 0), UINT32_MAX);
+}
+
+/* --- This node ---------------------------------------------------------------------------------------------------- */
+
+/* A pause is the time by which a round is late, whether the process was stopped, waited for a CPU, or was busy. */
+static void measure_pauses(struct core_health *health, int64_t now_ms)
+{
+    const uint32_t pause_ms = health->round_ms == 0 ? 0 : clamp_u32(now_ms - health->round_ms - HEALTH_ROUND_MS);
+    const int64_t now_s = now_ms / 1000;
+    struct health_second *current = &health->seconds[now_s % HEALTH_PAUSE_SECONDS];
+    health->round_ms = now_ms;
+    if (pause_ms >= RESPONSE_MS)
+        health->awake_ms = now_ms;
+    if (current->second != now_s)
+        *current = (struct health_second){.second = now_s};
+    current->pause_ms = clamp_u32(max_i64(current->pause_ms, pause_ms));
+    current->long_pauses += pause_ms >= DIAGNOSIS_LONG_PAUSE_MS;
+    health->own.pause_ms = health->own.long_pauses = 0;
+    for (const struct health_second *past = health->seconds; past < health->seconds + HEALTH_PAUSE_SECONDS; past++) {
+        if (now_s - past->second >= HEALTH_PAUSE_SECONDS)
+            continue;
+        health->own.pause_ms = clamp_u32(max_i64(health->own.pause_ms, past->pause_ms));
+        health->own.long_pauses += past->long_pauses;
+    }
+}
+
+/* Returns the median of the samples. Missing samples are 0, so a single slow sync after an idle period is ignored. */
+static uint32_t find_median(const uint32_t samples[HEALTH_SYNC_SAMPLES])
+{
+    uint32_t median = 0;
+    for (uint32_t i = 0; i < HEALTH_SYNC_SAMPLES; i++) {
+        uint32_t at_least = 0;
+        for (uint32_t k = 0; k < HEALTH_SYNC_SAMPLES; k++)
+            at_least += samples[k] >= samples[i];
+        if (at_least > HEALTH_SYNC_SAMPLES / 2 && samples[i] > median)
+            median = samples[i];
+    }
+    return median;
+}
+
+static void measure_syncs(struct core_health *health, int64_t now_ms)
+{
+    uint32_t *samples = health->sync_samples_us;
+    uint64_t syncs = 0;
+    for (size_t i = 0; i < ARRAY_LEN(log_sync_times.buckets); i++)
+        syncs += atomic_load_explicit(&log_sync_times.buckets[i], memory_order_relaxed);
+    const uint64_t syncs_us = atomic_load_explicit(&log_sync_times.sum_us, memory_order_relaxed);
+    if (syncs > health->syncs) {
+        memmove(samples + 1, samples, (HEALTH_SYNC_SAMPLES - 1) * sizeof *samples);
+        samples[0] = clamp_u32((int64_t)((syncs_us - health->syncs_us) / (syncs - health->syncs)));
+        health->syncs = syncs;
+        health->syncs_us = syncs_us;
+        health->synced_ms = now_ms;
+    }
+    health->own.sync_us = now_ms - health->synced_ms < SYNC_VALID_MS ? find_median(samples) : 0;
+}
+
+static uint64_t get_own_log_index(const struct replica_status *status)
+{
+    return status->applied_index < status->stored_index ? status->applied_index : status->stored_index;
+}
+
+/* --- The other members -------------------------------------------------------------------------------------------- */
+
+/* Returns the time for which a response has been overdue, without the time before this node's own last pause. */
+static int64_t compute_overdue_ms(const struct core_health *health, const struct replica_peer_status *peer)
+{
+    if (peer->awaited_us == 0)
+        return 0;
+    const int64_t waited_ms = health->round_ms - max_i64(peer->awaited_us / 1000, health->awake_ms);
+    return max_i64(waited_ms - RESPONSE_MS - 2 * peer->round_trip_us / 1000, 0);
+}
+
+/* Records whether the member's response is overdue, and returns true if that has happened repeatedly. */
+static bool measure_member(struct core *core, uint64_t id, struct health_peer *peer)
+{
+    const struct replica_peer_status status = replica_get_peer_status(core->replica, id);
+    struct peer_last_hello hello = {0};
+    if (peer->id != id || peer->life != status.life)
+        *peer = (struct health_peer){.id = id, .life = status.life, .started_ms = core->health.round_ms};
+    peer->overdue_rounds = peer->overdue_rounds << 1 | (compute_overdue_ms(&core->health, &status) > 0);
+    /* The delays of a member that has paused are no evidence of a network problem. */
+    const bool has_paused = peers_last_hello(core->peers, id, &hello) && hello.health.pause_ms >= RESPONSE_MS;
+    return !has_paused && __builtin_popcountll(peer->overdue_rounds) >= OVERDUE_ROUNDS_MIN;
+}
+
+static void measure_members(struct core *core, uint64_t commit_index)
+{
+    struct core_health *health = &core->health;
+    const struct replica_member *members = NULL;
+    const uint32_t n = replica_members(core->replica, &members);
+    health->own.slow_members = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        struct peer_last_hello hello;
+        if (members[i].id == core->config.node_id)
+            continue;
+        health->own.slow_members |= (uint32_t)measure_member(core, members[i].id, &health->peers[i]) << i;
+        /* A node that is catching up learns the commit index only from the other members' reports. */
+        if (peers_last_hello(core->peers, members[i].id, &hello) && hello.health.log_index > commit_index)
+            commit_index = hello.health.log_index;
+    }
+    memmove(health->committed + 1, health->committed, HEALTH_BEHIND_ROUNDS * sizeof *health->committed);
+    health->committed[0] = commit_index;
+}
+
+/* --- Diagnosis ---------------------------------------------------------------------------------------------------- */
+
+/* Compares a member's log index with the commit index at the time of its report, which is `age_ms` old. A report that
+ * is overdue counts as current, so the lag of a failed member grows. */
+static void fill_lag(const struct core_health *health, int64_t age_ms, struct diagnosis_member *member)
+{
+    const uint64_t index = member->health.log_index;
+    const uint64_t committed = health->committed[min_i64(age_ms, REPORT_INTERVAL_MS) / HEALTH_ROUND_MS + 1];
+    member->lag_entries = committed > index ? committed - index : 0;
+    member->is_behind = member->is_voter && member->lag_entries > 0 && index < health->committed[HEALTH_BEHIND_ROUNDS];
+}
+
+static void fill_peer(const struct core *core, uint64_t term, const struct health_peer *peer,
+                      struct diagnosis_member *member)
+{
+    const struct replica_peer_status status = replica_get_peer_status(core->replica, member->id);
+    struct peer_last_hello hello;
+    member->is_connected = peers_last_hello(core->peers, member->id, &hello);
+    if (!member->is_connected)
+        return;
+    member->is_new = peer->life != status.life || core->health.round_ms - peer->started_ms < NEW_MEMBER_MS;
+    member->overdue_ms = compute_overdue_ms(&core->health, &status);
+    member->round_trip_us = status.round_trip_us;
+    member->health = hello.health;
+    /* Release 0.5.0 reports only its durable position, whose entries match the leader's if it is in the same term. */
+    if (!hello.health.is_known && hello.position.term == term)
+        member->health.log_index = hello.position.index;
+    fill_lag(&core->health, (int64_t)(uv_now(core->loop) - hello.received_ms), member);
+}
+
+void core_health_diagnose(const struct core *core, struct diagnosis *diagnosis)
+{
+    struct replica_status status;
+    const struct replica_member *members = NULL;
+    const uint32_t n = replica_members(core->replica, &members);
+    replica_get_status(core->replica, &status);
+    *diagnosis = (struct diagnosis){.self = status.id,
+                                    .leader = status.leader,
+                                    .has_quorum = core->has_served && core_has_quorum(core),
+                                    .n_members = n};
+    for (uint32_t i = 0; i < n; i++) {
+        struct diagnosis_member *member = &diagnosis->members[i];
+        member->id = members[i].id;
+        member->is_voter = members[i].role == REPLICA_VOTER;
+        if (member->id != status.id) {
+            fill_peer(core, status.term, &core->health.peers[i], member);
+            continue;
+        }
+        member->is_connected = true;
+        member->health = core->health.own;
+        member->health.log_index = get_own_log_index(&status);
+        fill_lag(&core->health, 0, member);
+    }
+    diagnosis_evaluate(diagnosis);
+}
+
+static void publish_metrics(const struct core *core)
+{
+    struct diagnosis diagnosis;
+    struct member_metrics members[LIMIT_PEERS];
+    core_health_diagnose(core, &diagnosis);
+    for (uint32_t i = 0; i < diagnosis.n_members; i++) {
+        const struct diagnosis_member *member = &diagnosis.members[i];
+        members[i] =
+            (struct member_metrics){.id = member->id,
+                                    .condition = diagnosis_condition_name(member->condition),
+                                    .values = {[MEMBER_METRIC_SYNC] = (double)member->sync_us / 1e6,
+                                               [MEMBER_METRIC_PAUSE] = member->health.pause_ms / 1e3,
+                                               [MEMBER_METRIC_ROUND_TRIP] = (double)member->round_trip_us / 1e6,
+                                               [MEMBER_METRIC_LAG] = (double)member->lag_entries}};
+    }
+    member_metrics_set(members, diagnosis.n_members);
+}
+
+void core_health_housekeep(struct core *core)
+{
+    struct core_health *health = &core->health;
+    struct replica_status status;
+    const int64_t now_ms = clock_boot_ms();
+    const uint32_t slow_members = health->own.slow_members;
+    replica_get_status(core->replica, &status);
+    measure_pauses(health, now_ms);
+    measure_syncs(health, now_ms);
+    measure_members(core, status.commit_index);
+    health->own.is_known = true;
+    health->own.log_index = get_own_log_index(&status);
+    health->own.disk_stalled_ms = clamp_u32(status.disk_stalled_ms);
+    peers_set_health(core->peers, &health->own);
+    if (now_ms - health->sent_ms >= REPORT_INTERVAL_MS || health->own.slow_members != slow_members) {
+        health->sent_ms = now_ms;
+        peers_send_position(core->peers);
+    }
+    publish_metrics(core);
+}

@@ -1,0 +1,47 @@
+/* Measures this node's syncs and pauses and the other members' response times, and combines them with the other
+ * members' reports into a diagnosis. Everything runs on the core's thread. */
+#ifndef LAPSE_NODE_CORE_CORE_HEALTH_H
+#define LAPSE_NODE_CORE_CORE_HEALTH_H
+
+#include "node/core/diagnosis.h"
+
+struct core;
+
+/* The interval at which core_health_housekeep must be called. */
+#define HEALTH_ROUND_MS 100
+#define HEALTH_SYNC_SAMPLES 5
+#define HEALTH_PAUSE_SECONDS 10
+/* A member is behind if it lacks an entry that was committed this many rounds ago. */
+#define HEALTH_BEHIND_ROUNDS 30
+
+/* The response times of another member. */
+struct health_peer {
+    uint64_t id, life;
+    int64_t started_ms;      /* Boot time at which its process `life` was first observed. */
+    uint64_t overdue_rounds; /* Bit i is set if its response was overdue i rounds ago. */
+};
+
+/* The state of the measurements, which starts zeroed. All times are boot times. */
+struct core_health {
+    int64_t round_ms; /* Time of the last round, or 0. */
+    int64_t awake_ms; /* The event loop has run without a pause since this time. */
+    struct health_second {
+        int64_t second;
+        uint32_t pause_ms, long_pauses;
+    } seconds[HEALTH_PAUSE_SECONDS];
+    uint64_t syncs, syncs_us; /* The count and the sum of log_sync_times in the last round. */
+    int64_t synced_ms;        /* Time of the last round with a sync. */
+    /* The mean duration of a sync in each of the latest rounds that had one, newest first. */
+    uint32_t sync_samples_us[HEALTH_SYNC_SAMPLES];
+    uint64_t committed[HEALTH_BEHIND_ROUNDS + 1]; /* Element i is the highest commit index known i rounds ago. */
+    struct health_peer peers[LIMIT_PEERS];        /* By position in the configuration. */
+    struct peer_health own;                       /* The latest report of this node. */
+    int64_t sent_ms;                              /* Time at which a report was last sent. */
+};
+
+/* Takes one round of measurements, sends this node's report if it is due, and updates the members' metrics. */
+void core_health_housekeep(struct core *core);
+/* Fills and evaluates `diagnosis`. Its members are those of replica_members, in the same order. */
+void core_health_diagnose(const struct core *core, struct diagnosis *diagnosis);
+
+#endif

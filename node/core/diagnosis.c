@@ -1,0 +1,175 @@
+#include "node/core/diagnosis.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+
+#define UNRESPONSIVE_MS 1000
+/* A contended disk may take a second or two for a single sync. */
+#define DISK_STALLED_MS 2000u
+/* The longest sync within the operating envelope (docs/guarantees.md), plus 10 % for the measurement. */
+#define SLOW_SYNC_US 330000u
+/* Any machine pauses occasionally, so only repeated pauses are a problem. */
+#define LONG_PAUSES_MIN 3u
+
+const char *diagnosis_condition_name(enum member_condition condition)
+{
+    static const char *const names[MEMBER_CONDITIONS] = {
+        [MEMBER_HEALTHY] = "",
+        [MEMBER_UNREACHABLE] = "unreachable",
+        [MEMBER_UNRESPONSIVE] = "unresponsive",
+        [MEMBER_DISK_STALLED] = "disk_stalled",
+        [MEMBER_DISK_SLOW] = "disk_slow",
+        [MEMBER_PAUSED] = "paused",
+        [MEMBER_BEHIND] = "behind",
+        [MEMBER_NETWORK] = "network",
+    };
+    return names[condition];
+}
+
+static void set_condition(struct diagnosis_member *member, enum member_condition condition, const char *format, ...)
+    LAPSE_PRINTF(3, 4);
+static void set_condition(struct diagnosis_member *member, enum member_condition condition, const char *format, ...)
+{
+    va_list arguments;
+    const int len = snprintf(member->problem, sizeof member->problem, "node %" PRIu64 " ", member->id);
+    va_start(arguments, format);
+    (void)vsnprintf(member->problem + len, sizeof member->problem - (size_t)len, format, arguments);
+    va_end(arguments);
+    member->condition = condition;
+}
+
+static void evaluate_member(struct diagnosis_member *member)
+{
+    const struct peer_health *health = &member->health;
+    const bool is_stalled = health->disk_stalled_ms >= DISK_STALLED_MS;
+    member->sync_us = is_stalled ? health->disk_stalled_ms * 1000ll : health->sync_us;
+    member->condition = MEMBER_HEALTHY;
+    member->problem[0] = '\0';
+    if (!member->is_connected)
+        set_condition(member, MEMBER_UNREACHABLE, "is unreachable");
+    else if (member->overdue_ms >= UNRESPONSIVE_MS)
+        set_condition(member, MEMBER_UNRESPONSIVE, "has not responded for %" PRId64 " s", member->overdue_ms / 1000);
+    else if (is_stalled)
+        set_condition(member, MEMBER_DISK_STALLED, "has not completed a sync for %u s", health->disk_stalled_ms / 1000);
+    else if (health->sync_us > SLOW_SYNC_US)
+        set_condition(member, MEMBER_DISK_SLOW, "needs %u ms per sync", health->sync_us / 1000);
+    else if (health->long_pauses >= LONG_PAUSES_MIN)
+        set_condition(member, MEMBER_PAUSED, "pauses repeatedly, for up to %u ms", health->pause_ms);
+    else if (member->is_behind)
+        set_condition(member, MEMBER_BEHIND, "is %" PRIu64 " log %s behind", member->lag_entries,
+                      member->lag_entries == 1 ? "entry" : "entries");
+}
+
+/* Returns true if one of the members at positions `a` and `b` reports the other as slow, without a known cause. */
+static bool is_bad_link(const struct diagnosis *diagnosis, uint32_t a, uint32_t b)
+{
+    const struct diagnosis_member *first = &diagnosis->members[a], *second = &diagnosis->members[b];
+    return a != b && first->condition == MEMBER_HEALTHY && second->condition == MEMBER_HEALTHY && !first->is_new &&
+           !second->is_new && ((first->health.slow_members >> b | second->health.slow_members >> a) & 1) != 0;
+}
+
+/* Assigns MEMBER_NETWORK to the member with the most bad links, and returns false if there is no bad link. Both ends of
+ * a link observe the same delays, so a single bad link is attributed to the end that is not the leader. */
+static bool attribute_bad_links(struct diagnosis *diagnosis)
+{
+    struct diagnosis_member *worst = NULL;
+    uint32_t most = 0;
+    uint64_t other_end = 0;
+    for (uint32_t a = 0; a < diagnosis->n_members; a++) {
+        uint32_t n = 0, last = 0;
+        for (uint32_t b = 0; b < diagnosis->n_members; b++) {
+            if (is_bad_link(diagnosis, a, b)) {
+                n++;
+                last = b;
+            }
+        }
+        if (n > most || (n > 0 && n == most && diagnosis->members[a].id != diagnosis->leader)) {
+            worst = &diagnosis->members[a];
+            most = n;
+            other_end = diagnosis->members[last].id;
+        }
+    }
+    if (most == 1)
+        set_condition(worst, MEMBER_NETWORK, "has a slow or broken connection to node %" PRIu64, other_end);
+    else if (most > 1)
+        set_condition(worst, MEMBER_NETWORK, "has slow or broken connections to %u other nodes", most);
+    return most > 0;
+}
+
+struct voter_counts {
+    uint32_t all, responding, healthy;
+};
+
+static struct voter_counts count_voters(const struct diagnosis *diagnosis)
+{
+    struct voter_counts counts = {0};
+    for (uint32_t i = 0; i < diagnosis->n_members; i++) {
+        const struct diagnosis_member *member = &diagnosis->members[i];
+        if (!member->is_voter)
+            continue;
+        counts.all++;
+        counts.responding += member->condition != MEMBER_UNREACHABLE && member->condition != MEMBER_UNRESPONSIVE;
+        counts.healthy += member->condition == MEMBER_HEALTHY;
+    }
+    return counts;
+}
+
+bool diagnosis_reaches_majority(const struct diagnosis *diagnosis)
+{
+    const struct voter_counts voters = count_voters(diagnosis);
+    return voters.responding > voters.all / 2;
+}
+
+static void append_verdict(struct diagnosis *diagnosis, const char *format, ...) LAPSE_PRINTF(2, 3);
+static void append_verdict(struct diagnosis *diagnosis, const char *format, ...)
+{
+    va_list arguments;
+    const size_t len = strlen(diagnosis->verdict);
+    va_start(arguments, format);
+    (void)vsnprintf(diagnosis->verdict + len, sizeof diagnosis->verdict - len, format, arguments);
+    va_end(arguments);
+}
+
+static void write_verdict(struct diagnosis *diagnosis)
+{
+    const struct voter_counts voters = count_voters(diagnosis);
+    const bool has_majority = diagnosis_reaches_majority(diagnosis);
+    const bool is_available = has_majority && diagnosis->has_quorum && diagnosis->leader != 0;
+    const int tolerated = (int)voters.healthy - (int)(voters.all / 2 + 1);
+    bool is_degraded = false;
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        is_degraded |= diagnosis->members[i].condition != MEMBER_HEALTHY;
+    diagnosis->verdict[0] = '\0';
+    append_verdict(diagnosis, "%s: ", !is_available ? "unavailable" : is_degraded ? "degraded" : "healthy");
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        if (diagnosis->members[i].condition != MEMBER_HEALTHY)
+            append_verdict(diagnosis, "%s; ", diagnosis->members[i].problem);
+    if (diagnosis->n_members == 0)
+        append_verdict(diagnosis, "node %" PRIu64 " has not been added to the cluster yet", diagnosis->self);
+    else if (!has_majority)
+        append_verdict(diagnosis, "node %" PRIu64 " reaches only %u of %u voters", diagnosis->self, voters.responding,
+                       voters.all);
+    else if (!is_available)
+        append_verdict(diagnosis, "node %" PRIu64 " reaches %u of %u voters, but %s", diagnosis->self,
+                       voters.responding, voters.all,
+                       diagnosis->leader == 0 ? "no leader is elected" : "cannot complete a quorum read");
+    else if (tolerated > 0)
+        append_verdict(diagnosis, "%d %sfailure%s can be tolerated", tolerated, is_degraded ? "further " : "",
+                       tolerated == 1 ? "" : "s");
+    else
+        append_verdict(diagnosis, "no %sfailure can be tolerated", is_degraded ? "further " : "");
+}
+
+void diagnosis_evaluate(struct diagnosis *diagnosis)
+{
+    CHECK(diagnosis->n_members <= LIMIT_PEERS);
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        evaluate_member(&diagnosis->members[i]);
+    while (attribute_bad_links(diagnosis))
+        continue;
+    write_verdict(diagnosis);
+}

@@ -1,0 +1,62 @@
+/* Identifies the members that degrade the cluster, and summarizes the result in one line.
+ *
+ * The input is one node's view of all members, which core_health.c collects. Each member gets at most one condition,
+ * which is the first of enum member_condition that applies, because a cause also produces the later symptoms. For
+ * example, a node with a stalled disk also falls behind. See docs/design/replication.md#diagnosis.
+ *
+ * The functions are pure. The result is only displayed, and never affects replication or elections. */
+#ifndef LAPSE_NODE_CORE_DIAGNOSIS_H
+#define LAPSE_NODE_CORE_DIAGNOSIS_H
+
+#include "base/limits.h"
+#include "raft/peers/peer_health.h"
+
+/* A pause of the event loop of at least this length is counted in peer_health.long_pauses. */
+#define DIAGNOSIS_LONG_PAUSE_MS 250
+#define DIAGNOSIS_PROBLEM_SIZE 96
+#define DIAGNOSIS_VERDICT_SIZE 1024
+
+enum member_condition {
+    MEMBER_HEALTHY,
+    MEMBER_UNREACHABLE,
+    MEMBER_UNRESPONSIVE,
+    MEMBER_DISK_STALLED,
+    MEMBER_DISK_SLOW,
+    MEMBER_PAUSED,
+    MEMBER_BEHIND,
+    MEMBER_NETWORK,
+    MEMBER_CONDITIONS
+};
+
+struct diagnosis_member {
+    uint64_t id;
+    bool is_voter, is_connected;
+    bool is_behind; /* The member lacks entries that were committed several seconds ago. */
+    /* The member's process has just started, so other members may still report its predecessor as slow. */
+    bool is_new;
+    int64_t overdue_ms; /* Time for which its response to this node has been overdue, or 0. */
+    int64_t round_trip_us;
+    uint64_t lag_entries;
+    struct peer_health health;
+    /* Outputs. */
+    int64_t sync_us; /* health.sync_us, or the duration of a stall. */
+    enum member_condition condition;
+    char problem[DIAGNOSIS_PROBLEM_SIZE]; /* Describes the condition. It is empty for a healthy member. */
+};
+
+struct diagnosis {
+    uint64_t self, leader;                        /* Node IDs. `leader` is 0 if there is none. */
+    bool has_quorum;                              /* A quorum has recently responded to this node. */
+    struct diagnosis_member members[LIMIT_PEERS]; /* In the order of the configuration. */
+    uint32_t n_members;
+    char verdict[DIAGNOSIS_VERDICT_SIZE]; /* Output: StatusResponse.verdict. */
+};
+
+/* Sets all outputs. */
+void diagnosis_evaluate(struct diagnosis *diagnosis);
+/* Returns true if a majority of the voters is connected and responds. Call it after diagnosis_evaluate. */
+bool diagnosis_reaches_majority(const struct diagnosis *diagnosis);
+/* Returns the value of NodeStatus.condition, which is a static string. */
+const char *diagnosis_condition_name(enum member_condition condition);
+
+#endif
