@@ -1,6 +1,6 @@
 /* `lapse cluster check`: tests a cluster from this machine, and prints a remedy for each problem.
  *
- *   checkup_nodes.c   each endpoint: reachability, quorum reads, peer links; clocks, certificates, versions
+ *   checkup_nodes.c   each endpoint: reachability, quorum reads, peer links, latency; clocks, certificates, versions
  *   checkup_ports.c   login ports and issuers, a backup, scrape targets
  *   checkup.c         prints findings as a table or as JSON
  *

@@ -35,6 +35,17 @@ static lapse_result query_status(struct checkup_node *node, uint32_t timeout_ms,
     return result;
 }
 
+static bool reaches_majority(const struct lapse_cluster_status *status)
+{
+    size_t voters = 0, reached = 0;
+    for (const struct lapse_node_status *node = status->nodes; node < status->nodes + status->n_nodes; node++) {
+        const bool is_voter = strcmp(node->role, "voter") == 0;
+        voters += is_voter;
+        reached += is_voter && strcmp(node->link, "unreachable") != 0 && strcmp(node->condition, "unresponsive") != 0;
+    }
+    return reached > voters / 2;
+}
+
 /* Tests one endpoint. A node serves a read only after a quorum has confirmed the leader and the node has applied all
  * committed entries. */
 static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may_be_member)
@@ -86,11 +97,13 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may
                        status->node_id, me.revision);
         lapse_found_free(&me);
     } else {
-        checkup_report(checkup, CHECKUP_FAILED,
-                       "Start the other nodes, or restore this node's connection to them. If they are lost: "
-                       "docs/operations/incidents.md#a-majority-is-gone",
-                       "node %" PRIu64 " responds, but cannot perform a quorum read: %s", status->node_id,
-                       error.message);
+        checkup_report(
+            checkup, CHECKUP_FAILED,
+            reaches_majority(status)
+                ? "This node is connected to a majority. For the cause, see the verdict of: lapse cluster status"
+                : "Start the other nodes, or restore this node's connection to them. If they are lost: "
+                  "docs/operations/incidents.md#a-majority-is-gone",
+            "node %" PRIu64 " responds, but cannot perform a quorum read: %s", status->node_id, error.message);
     }
     node.endpoint = mem_strdup(endpoint);
     checkup->nodes[checkup->n_nodes++] = node;
@@ -150,6 +163,55 @@ static void check_peers(struct checkup *checkup, const struct checkup_node *node
     }
     if (connected > 0 && connected + 1 == node->status.n_nodes)
         checkup_report(checkup, CHECKUP_OK, NULL, "is connected to all other nodes");
+}
+
+/* Returns the remedy for a NodeStatus.condition, or NULL if another check covers the condition. */
+static const char *find_remedy(const char *condition)
+{
+    if (strcmp(condition, "disk_slow") == 0 || strcmp(condition, "disk_stalled") == 0)
+        return "Check that node's storage: docs/operations/alerts.md#lapsenodedegraded";
+    if (strcmp(condition, "paused") == 0)
+        return "Check that node's CPU quota, load and swapping: docs/operations/alerts.md#lapsenodedegraded";
+    if (strcmp(condition, "unresponsive") == 0 || strcmp(condition, "network") == 0)
+        return "Check that node's process, and its network for packet loss: "
+               "docs/operations/alerts.md#lapsenodedegraded";
+    return NULL;
+}
+
+static const struct lapse_node_status *find_member(const struct checkup_node *node, uint64_t id)
+{
+    for (size_t i = 0; i < node->status.n_nodes; i++)
+        if (node->status.nodes[i].id == id)
+            return &node->status.nodes[i];
+    return NULL;
+}
+
+/* Reports a member's figures, and the first problem that any node has observed with it. */
+static void check_latency(struct checkup *checkup, uint64_t id)
+{
+    const struct lapse_node_status *member = NULL;
+    uint64_t round_trip_us = 0;
+    char figures[160];
+    for (const struct checkup_node *node = checkup->nodes; node < checkup->nodes + checkup->n_nodes; node++) {
+        const struct lapse_node_status *observed = find_member(node, id);
+        if (observed == NULL || node->status.verdict[0] == '\0' || strcmp(observed->link, "unreachable") == 0)
+            continue;
+        round_trip_us = observed->round_trip_us > round_trip_us ? observed->round_trip_us : round_trip_us;
+        if (member == NULL || (find_remedy(member->condition) == NULL &&
+                               (find_remedy(observed->condition) != NULL || node->status.node_id == id)))
+            member = observed;
+    }
+    if (member == NULL)
+        return;
+    const char *remedy = find_remedy(member->condition);
+    (void)snprintf(figures, sizeof figures,
+                   "sync %.2f ms, longest pause %" PRIu32 " ms, round trip %.2f ms, lag %" PRIu64,
+                   (double)member->sync_us / 1000, member->pause_ms, (double)round_trip_us / 1000, member->lag_entries);
+    checkup_set_target(checkup, "latency", "node %" PRIu64, id);
+    if (remedy == NULL)
+        checkup_report(checkup, CHECKUP_OK, NULL, "%s", figures);
+    else
+        checkup_report(checkup, CHECKUP_WARNING, remedy, "%s (%s)", member->problem, figures);
 }
 
 static void check_clock(struct checkup *checkup, const struct checkup_node *node)
@@ -290,6 +352,8 @@ void checkup_nodes(struct checkup *checkup)
     for (size_t step = 0; step < ARRAY_LEN(of_each); step++)
         for (size_t i = 0; i < checkup->n_nodes; i++)
             of_each[step](checkup, &checkup->nodes[i]);
+    for (size_t i = 0; i < checkup->best->status.n_nodes; i++)
+        check_latency(checkup, checkup->best->status.nodes[i].id);
     check_certificates(checkup);
     check_versions(checkup);
 }

@@ -13,6 +13,7 @@
 #include "client/cli/command.h"
 #include "client/cli/known_name.h"
 #include "client/cli/output.h"
+#include "client/cli/voters.h"
 #include "client/lib/call.h"
 #include "client/lib/membership.h"
 #include "client/lib/text/value.h"
@@ -21,6 +22,8 @@
 
 /* Buffer size for the ID that `lapsed join` requires: the cluster's name and, after a restore, its epoch. */
 #define CLUSTER_ID_SIZE (LIMIT_CLUSTER + 18)
+#define POLL_INTERVAL_MS 200
+
 static const char *cluster_id(const struct lapse_cluster_status *status, char id[CLUSTER_ID_SIZE])
 {
     if (status->epoch_start.epoch == 0)
@@ -71,10 +74,41 @@ static void print_preferred(FILE *out, const char *before, const struct lapse_pr
                 i + 1 == n ? after : "");
 }
 
+static void add_latency_cell(struct output_table *table, uint64_t us)
+{
+    if (us == 0)
+        output_table_strings(table, "-", NULL);
+    else
+        output_table_cell(table, "%.*fms", us < 10000 ? 2 : 0, (double)us / 1000);
+}
+
+static void print_nodes(FILE *out, const struct lapse_cluster_status *status)
+{
+    static const char *const titles[] = {"NODE",  "ADDRESS", "ROLE", "LINK",    "LEADER", "SYNC",
+                                         "PAUSE", "RTT",     "LAG",  "VERSION", "LEVEL",  "CERTIFICATE EXPIRES"};
+    char expires[96];
+    struct output_table *table = output_table_new(ARRAY_LEN(titles), titles);
+    for (size_t i = 0; i < status->n_nodes; i++) {
+        const struct lapse_node_status *node = &status->nodes[i];
+        const bool has_reported = node->log_index != 0 || node->lag_entries != 0;
+        output_table_cell(table, "%" PRIu64, node->id);
+        output_table_strings(table, node->address, node->role, node->link, node->id == status->leader_id ? "yes" : " ",
+                             NULL);
+        add_latency_cell(table, node->sync_us);
+        output_table_cell(table, has_reported ? "%" PRIu32 "ms" : "-", node->pause_ms);
+        add_latency_cell(table, node->round_trip_us);
+        output_table_cell(table, has_reported ? "%" PRIu64 : "-", node->lag_entries);
+        output_table_strings(table, *node->version == '\0' ? " " : node->version, NULL);
+        output_table_cell(table, node->level == 0 ? " " : "%" PRIu32, node->level);
+        value_format_time(node->certificate_expires_ms, status->time_ms, expires, sizeof expires);
+        output_table_strings(table, expires, NULL);
+    }
+    output_table_print(table, out, "No nodes.");
+    output_table_free(table);
+}
+
 static void print_status(FILE *out, const struct lapse_cluster_status *status)
 {
-    static const char *const titles[] = {"NODE",   "ADDRESS", "ROLE",  "LINK",
-                                         "LEADER", "VERSION", "LEVEL", "CERTIFICATE EXPIRES"};
     char expires[96];
     char id[CLUSTER_ID_SIZE];
     bool is_closed = status->epoch_start.epoch != 0 && status->epoch_start.opened_ms == 0;
@@ -97,54 +131,20 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
     print_certificates(out, status);
     fprintf(out, "grants     %" PRIu64 " live, %" PRIu64 " ended; %" PRIu64 " watcher%s at this node\n\n",
             status->live_grants, status->ended_grants, status->watchers, status->watchers == 1 ? "" : "s");
-    struct output_table *table = output_table_new(8, titles);
-    for (size_t i = 0; i < status->n_nodes; i++) {
-        const struct lapse_node_status *node = &status->nodes[i];
-        output_table_cell(table, "%" PRIu64, node->id);
-        output_table_strings(table, node->address, node->role, node->link, node->id == status->leader_id ? "yes" : " ",
-                             *node->version == '\0' ? " " : node->version, NULL);
-        output_table_cell(table, node->level == 0 ? " " : "%" PRIu32, node->level);
-        value_format_time(node->certificate_expires_ms, status->time_ms, expires, sizeof expires);
-        output_table_strings(table, expires, NULL);
-    }
-    output_table_print(table, out, "No nodes.");
-    output_table_free(table);
-}
-
-static int64_t count_connected_voters(const struct lapse_cluster_status *status)
-{
-    int64_t n = 0;
-    for (size_t i = 0; i < status->n_nodes; i++)
-        n += strcmp(status->nodes[i].role, "voter") == 0 && strcmp(status->nodes[i].link, "unreachable") != 0;
-    return n;
-}
-
-#define POLL_INTERVAL_MS 200
-
-/* Waits until `wanted` voters are connected. It also returns OK after --timeout, so the caller must check the
- * number. */
-static lapse_result wait_for_voters(struct cli *cli, int64_t wanted, struct lapse_error *error)
-{
-    int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
-    for (;;) {
-        struct lapse_cluster_status status;
-        lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
-        if (!lapse_is_ok(result))
-            return result;
-        bool is_over = count_connected_voters(&status) == wanted || clock_boot_ms() >= until_ms;
-        lapse_cluster_status_free(&status);
-        if (is_over)
-            return result;
-        (void)usleep(POLL_INTERVAL_MS * 1000);
-    }
+    print_nodes(out, status);
+    if (status->verdict[0] == '\0')
+        return;
+    fputc('\n', out);
+    output_text(out, status->verdict);
+    fputc('\n', out);
 }
 
 static int cmd_cluster_status(struct cli *cli)
 {
     struct lapse_cluster_status status;
-    struct lapse_error error;
-    int64_t wanted = cli_number(cli, "voters"), there;
-    lapse_result result = wanted == 0 ? lapse_ok() : wait_for_voters(cli, wanted, &error);
+    struct lapse_error error, obstacle = {0};
+    const int64_t wanted = cli_number(cli, "voters");
+    lapse_result result = wanted == 0 ? lapse_ok() : voters_wait(cli, wanted, &obstacle, &error);
     if (lapse_is_ok(result))
         result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error);
     if (!lapse_is_ok(result))
@@ -159,11 +159,12 @@ static int cmd_cluster_status(struct cli *cli)
         output_json_message(cli->out, &schema_cluster_status, &status);
     else
         print_status(cli->out, &status);
-    there = count_connected_voters(&status);
     lapse_cluster_status_free(&status);
-    if (wanted == 0 || there == wanted)
+    if (obstacle.code == LAPSE_OK)
         return CLI_OK;
-    fprintf(stderr, "lapse: the number of connected voters is %" PRId64 ", not %" PRId64 "\n", there, wanted);
+    fputs("lapse: ", stderr);
+    output_text(stderr, obstacle.message);
+    fputc('\n', stderr);
     return CLI_UNAVAILABLE;
 }
 
@@ -617,12 +618,12 @@ static const struct cli_flag status_flags[] = {
         .value = "N",
         .kind = CLI_NUMBER,
         .fallback = "0",
-        .help = "wait until this many voters are connected, at most --timeout",
+        .help = "wait until this many voters are connected and have caught up, at most --timeout",
     },
     END,
 };
 EXAMPLES(status_examples) = {
-    {.what = "show the leader and the connected nodes", .text = "lapse cluster status", .as = OPERATOR},
+    {.what = "show the leader and the health of each node", .text = "lapse cluster status", .as = OPERATOR},
     {
         .what = "in a script, wait for three voters before restarting the next node",
         .text = "lapse cluster status --voters 3 --timeout 5m",
@@ -635,7 +636,12 @@ const struct cli_command command_cluster_status = {
     .name = "cluster status",
     .operands = "",
     .summary = "show the status of the cluster, as reported by one node",
-    .details = "With --voters, the exit code is 4 if too few voters are connected when the timeout expires.",
+    .details =
+        "For each node, SYNC is the duration of its log syncs, PAUSE the longest pause of its process in the last ten "
+        "seconds, RTT its round trip to the responding node, and LAG the number of committed entries that it lacks. "
+        "The last line is a verdict that names the nodes with problems. The verdict does not affect the exit code.\n\n"
+        "With --voters, the exit code is 4 if, when the timeout expires, another number of voters is connected, a "
+        "voter has not caught up, or there is no leader.",
     .flags = status_flags,
     .examples = status_examples,
     .run = cmd_cluster_status,

@@ -175,7 +175,8 @@ const struct cli_command command_cluster_check = {
     .operands_max = 1,
     .summary = "check the nodes, ports, clocks, certificates, logins, backups and monitoring",
     .details = "Checks each of your endpoints and each other member separately: quorum reads, connections to peers, "
-               "the clock, certificate expiry and the version. Each node that has a login port contacts each issuer. "
+               "sync latency, pauses, round trips, replication lag, the clock, certificate expiry and the version. "
+               "Each node that has a login port contacts each issuer. "
                "The command also writes a backup to an unnamed temporary file in /tmp, and restores it into memory if "
                "lapsed is installed on this machine. The nodes do not record this test as a backup. If DIR is the "
                "directory of a plan, the plan's login ports and scrape targets are checked, too.\n\n"

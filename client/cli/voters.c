@@ -1,0 +1,133 @@
+#include "client/cli/voters.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/lib/membership.h"
+#include "client/rpc.h"
+
+#define POLL_INTERVAL_MS 200
+/* Nodes report their log indexes to each other once a second, so a round of a healthy cluster takes up to that long. */
+#define ROUND_MS 3000
+#define NODE_TIMEOUT_MS 2000u
+
+/* The voters that the responding node is connected to, including itself. */
+struct voters {
+    struct voter {
+        uint64_t id, log_index;
+    } list[LIMIT_PEERS];
+    uint32_t n;
+};
+
+static void query_log_index(const struct cli *cli, const char *endpoint, const struct lapse_cluster_status *cluster,
+                            struct voters *voters)
+{
+    const struct lapse_client_options options = {.endpoints = endpoint,
+                                                 .certificate = cli_text(cli, "cert"),
+                                                 .key = cli_text(cli, "key"),
+                                                 .ca_file = cli_text(cli, "ca"),
+                                                 .fixed_endpoints = true};
+    struct lapse_client *client = NULL;
+    struct lapse_cluster_status status;
+    if (lapse_is_ok(lapse_client_new(&options, &client, NULL)) &&
+        lapse_is_ok(lapse_cluster_status(client, NULL, NODE_TIMEOUT_MS, &status, NULL))) {
+        const bool is_same_cluster = strcmp(status.cluster, cluster->cluster) == 0 && status.epoch == cluster->epoch;
+        for (struct voter *voter = voters->list; voter < voters->list + voters->n; voter++)
+            if (is_same_cluster && voter->id == status.node_id)
+                voter->log_index = status.applied_index;
+        lapse_cluster_status_free(&status);
+    }
+    lapse_client_free(client);
+}
+
+/* Queries each node for its own index. This is needed if the responding node runs 0.5.0, which reports no indexes of
+ * other nodes. */
+static void query_each_node(struct cli *cli, const struct lapse_cluster_status *cluster, struct voters *voters)
+{
+    struct membership membership;
+    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
+    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest))
+        query_log_index(cli, one, cluster, voters);
+    free(endpoints);
+    cli_load_membership(cli, &membership);
+    for (const struct membership_node *node = membership.nodes; node < membership.nodes + membership.n_nodes; node++)
+        if (node->endpoint[0] != '\0' && node->seed[0] == '\0' && !cli_is_seed(cli, node->endpoint))
+            query_log_index(cli, node->endpoint, cluster, voters);
+}
+
+/* Lists the connected voters. Returns an error unless they are as many as wanted, and all of them can replicate. */
+static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_status *status, int64_t wanted,
+                                struct voters *voters, struct lapse_error *error)
+{
+    voters->n = 0;
+    for (const struct lapse_node_status *node = status->nodes; node < status->nodes + status->n_nodes; node++) {
+        if (strcmp(node->role, "voter") != 0 || strcmp(node->link, "unreachable") == 0 || voters->n == LIMIT_PEERS)
+            continue;
+        if (strcmp(node->condition, "unresponsive") == 0 || strcmp(node->condition, "disk_stalled") == 0)
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", node->problem);
+        voters->list[voters->n++] = (struct voter){node->id, node->log_index};
+    }
+    if (voters->n != wanted)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the number of connected voters is %u, not %" PRId64, voters->n,
+                          wanted);
+    if (status->leader_id == 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the voters are connected, but no leader is elected");
+    if (status->verdict[0] == '\0')
+        query_each_node(cli, status, voters);
+    for (const struct voter *voter = voters->list; voter < voters->list + voters->n; voter++)
+        if (voter->log_index == 0)
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "node %" PRIu64 " has not reported that it has caught up",
+                              voter->id);
+    return lapse_ok();
+}
+
+struct round {
+    uint64_t index; /* The index that every voter must reach. */
+    int64_t until_ms;
+};
+
+static lapse_result check_round(struct round *round, uint64_t commit_index, const struct voters *voters,
+                                struct lapse_error *error)
+{
+    const struct voter *end = voters->list + voters->n;
+    if (clock_boot_ms() >= round->until_ms) {
+        /* The responding node may itself be behind, so its commit index is only a lower bound. */
+        *round = (struct round){commit_index, clock_boot_ms() + ROUND_MS};
+        for (const struct voter *voter = voters->list; voter < end; voter++)
+            round->index = voter->log_index > round->index ? voter->log_index : round->index;
+    }
+    const struct voter *last = voters->list;
+    for (const struct voter *voter = voters->list; voter < end; voter++)
+        last = voter->log_index < last->log_index ? voter : last;
+    if (last->log_index >= round->index)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_UNAVAILABLE,
+                      "node %" PRIu64 " has not caught up: it has reached log index %" PRIu64 " of %" PRIu64
+                      ". Do not stop another node yet",
+                      last->id, last->log_index, round->index);
+}
+
+lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *obstacle, struct lapse_error *error)
+{
+    const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
+    struct round round = {0};
+    CHECK(wanted != 0);
+    for (;;) {
+        struct lapse_cluster_status status;
+        struct voters voters;
+        const lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
+        if (!lapse_is_ok(result))
+            return result;
+        *obstacle = (struct lapse_error){0};
+        const bool is_met = lapse_is_ok(list_voters(cli, &status, wanted, &voters, obstacle)) &&
+                            lapse_is_ok(check_round(&round, status.commit_index, &voters, obstacle));
+        lapse_cluster_status_free(&status);
+        if (is_met || clock_boot_ms() >= until_ms)
+            return result;
+        (void)usleep(POLL_INTERVAL_MS * 1000);
+    }
+}
