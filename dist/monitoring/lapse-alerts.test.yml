@@ -72,6 +72,20 @@ tests:
         eval_time: 12m
         exp_samples: [{labels: '{}', value: 1}]
 
+  # Node 2 has an intermittent fault from minute 10 on. Node 3 is briefly behind, and is then down.
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_member_degraded{instance="node1",member="1",condition="healthy"}', values: 0x30}
+      - {series: 'lapse_member_degraded{instance="node1",member="2",condition="network"}', values: _x10 1 1 stale 1 1 1 stale 1 1 1}
+      - {series: 'lapse_member_degraded{instance="node1",member="3",condition="behind"}', values: _x6 1 1 stale}
+      - {series: 'lapse_member_degraded{instance="node1",member="3",condition="unreachable"}', values: _x8 1x22}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseNodeDegraded",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count by (member, condition) (ALERTS{alertname="LapseNodeDegraded",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{member="2",condition="network"}', value: 1}]
+
   - interval: 1m
     input_series:
       - {series: 'lapse_raft_elections_total{instance="node1"}', values: 0 4x8 5x60}

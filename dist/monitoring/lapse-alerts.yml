@@ -50,6 +50,15 @@ groups:
           summary: This node has no connection to another node that is up.
           runbook: docs/operations/alerts.md#lapsepeerunreachable
 
+      # max_over_time bridges the scrapes from which an intermittent fault is absent.
+      - alert: LapseNodeDegraded
+        expr: max by (cluster, member, condition) (max_over_time(lapse_member_degraded{condition!="unreachable"}[90s])) >= 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.member }} is degraded ({{ $labels.condition }}). The cluster may not tolerate a further failure.'
+          runbook: docs/operations/alerts.md#lapsenodedegraded
+
       - alert: LapseFrequentElections
         expr: max by (cluster) (increase(lapse_raft_elections_total[1h])) >= 5
         labels: {severity: warning}

@@ -98,6 +98,9 @@ function timeAlarms({ cluster_time: time, epoch_start: start }) {
   return [...(time?.unverified ? [unverified] : []), ...(start && !start.opened_ms ? [closed] : [])];
 }
 
+const toSentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
+const isResponding = node => node.link !== 'unreachable' && node.condition !== 'unresponsive';
+
 function nodeAlarms({ nodes, leader_id: leader, warnings }, each) {
   const lost = nodes.filter(node => node.link === 'unreachable'),
     voters = nodes.filter(node => node.role === 'voter').length;
@@ -110,15 +113,18 @@ function nodeAlarms({ nodes, leader_id: leader, warnings }, each) {
         : 'Restart it.';
   const full = Object.values(each).filter(node => node.disk_is_low);
   const hasPolled = Object.keys(each).length > 0; // All nodes are polled together, so one response means that the poll is complete.
-  const silent = nodes.filter(node => hasPolled && node.link !== 'unreachable' && !each[node.id]);
+  const silent = nodes.filter(node => hasPolled && isResponding(node) && !each[node.id]);
+  const degraded = nodes.filter(node => node.problem && node.link !== 'unreachable');
+  const responding = nodes.filter(node => node.role === 'voter' && isResponding(node)).length;
+  const electionAdvice =
+    responding > voters / 2
+      ? 'A majority of the nodes is connected, so check their disks, pauses and round trips below.'
+      : 'Check that a majority of the nodes is running.';
   return [
-    ...(leader
-      ? []
-      : [
-          'The cluster has no leader, so access cannot be granted or revoked. Check that a majority of the nodes is running.',
-        ]),
-    ...(warnings ?? []).map(warning => `${warning[0].toUpperCase()}${warning.slice(1)}.`),
+    ...(leader ? [] : [`The cluster has no leader, so access cannot be granted or revoked. ${electionAdvice}`]),
+    ...(warnings ?? []).map(toSentence),
     ...lost.map(node => `Node ${node.id} is unreachable. ${advice}`),
+    ...degraded.map(node => toSentence(node.problem)),
     ...full.map(node => `The disk of node ${node.node_id} is nearly full. Free disk space on that node.`),
     ...silent.map(node => `The disk usage of node ${node.id} is unknown. List all nodes in the profile's endpoints.`),
   ];
@@ -178,11 +184,17 @@ function Latency() {
 
 const Dot = ({ isHealthy }) => html`<span class="dot ${isHealthy ? '' : 'open'}"></span>`;
 
-/** Returns the number of log entries that a node has not applied yet, as text. */
-function lagOf(node, each) {
-  const furthest = Math.max(...Object.values(each).map(other => other.commit_index ?? 0));
-  const entries = furthest - (node.applied_index ?? 0);
-  return entries <= 0 ? 'none' : count(entries, 'entry', 'entries');
+const latencyOf = us => `${(us / 1000).toFixed(us < 10_000 ? 2 : 0)} ms`;
+
+/** Returns a node's measurements as facts. A node of 0.5.0 reports none. */
+function measurementsOf(node) {
+  if (!node.log_index && !node.lag_entries) return [];
+  return [
+    ['Lag', node.lag_entries ? count(node.lag_entries, 'entry', 'entries') : 'none'],
+    ['Disk sync', node.sync_us && latencyOf(node.sync_us)],
+    ['Longest pause', `${node.pause_ms ?? 0} ms`],
+    ['Round trip', node.round_trip_us && latencyOf(node.round_trip_us)],
+  ];
 }
 
 const spaceOf = bytes =>
@@ -201,11 +213,10 @@ const Nodes = ({ status, each, out }) => html`
 /** `node` is the node as a peer reports it, and `each` has the nodes' own reports. The outage `out` takes precedence over both. */
 function Node({ node, each, out, isLeader, isPreferred }) {
   const own = each[node.id];
-  const isReached =
-    node.link !== 'unreachable' && (!out || (out.endpoint && !out.away.some(away => away.id === node.id)));
+  const isReached = isResponding(node) && (!out || (out.endpoint && !out.away.some(away => away.id === node.id)));
   const facts = [
     ['Link', html`<${Dot} isHealthy=${isReached} />${!isReached ? 'Unreachable' : out ? 'Responding' : 'Connected'}`],
-    ['Lag', own && lagOf(own, each)],
+    ...(out ? [] : measurementsOf(node)),
     ['Disk', own?.disk_free_bytes && spaceOf(own.disk_free_bytes)],
     ['Role', node.role !== 'voter' && node.role],
     ['Address', plain(node.address)],
@@ -213,7 +224,7 @@ function Node({ node, each, out, isLeader, isPreferred }) {
     ['Certificate', node.certificate_expires_ms && `until ${date(node.certificate_expires_ms)}`],
   ];
   return html`
-    <li class="card"><h3>Node ${node.id} ${isLeader && html`<${Badge} tone="accent">Leader<//>`} ${isPreferred && html`<${Badge}>Preferred<//>`}</h3><${Facts} of=${facts} /></li>`;
+    <li class="card"><h3>Node ${node.id} ${isLeader && html`<${Badge} tone="accent">Leader<//>`} ${isPreferred && html`<${Badge}>Preferred<//>`} ${!out && isReached && node.problem && html`<${Badge} tone="open">Degraded<//>`}</h3><${Facts} of=${facts} /></li>`;
 }
 
 /** Groups enforcement points by scope, as [[scope, points]]. */
