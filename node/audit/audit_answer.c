@@ -14,6 +14,9 @@
 
 /* --- Ranges ------------------------------------------------------------------------------------------------------- */
 
+/* Size at which a response is complete. It delays the heartbeats that follow it by 66 ms on a link of 16 Mbit/s. */
+#define PIECE_BYTES (128u * 1024)
+
 /* The last records of a range that fit into a frame. They are read and stored in descending order. */
 struct piece {
     struct {
@@ -58,7 +61,8 @@ static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker,
     sqlite_bind_number(rows, 1, requested_range->first);
     sqlite_bind_number(rows, 2, requested_range->last);
     while (sqlite_step(&segment->file, rows) && lapse_is_ok(audit_row_read(rows, 0, &record, &error)) &&
-           record.revision == expected && piece->bytes + record.event.len + 32 + AUDIT_FRAME_REST <= AUDIT_FRAME_MAX) {
+           record.revision == expected && piece->bytes < PIECE_BYTES &&
+           piece->bytes + record.event.len + 32 + AUDIT_FRAME_REST <= AUDIT_FRAME_MAX) {
         ARRAY_GROW(piece->records, piece->n, piece->capacity);
         piece->records[piece->n].epoch = record.epoch;
         piece->records[piece->n++].event = blob_new(record.event);

@@ -15,8 +15,12 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/minmax.h"
 
-#define ANSWER_US (2ll * 1000 * 1000)
+/* Bounds of the timeout of a request. A late response is discarded, so the timeout doubles whenever it expires, and then
+ * follows the actual response time. A slow link or disk would otherwise prevent all progress. */
+#define TIMEOUT_US_MIN (2ll * 1000 * 1000)
+#define TIMEOUT_US_MAX (16ll * 1000 * 1000)
 /* Pause after all peers were tried without success. */
 #define PAUSE_US (500ll * 1000)
 
@@ -37,7 +41,9 @@ static void request_range(struct audit *audit, int64_t now_us)
     fetch->first = earliest > gap->first ? earliest : gap->first;
     fetch->last = gap->last;
     fetch->sequence = (uint64_t)now_us << 8 | (fetch->turn & 0xff) | 1u << 7;
-    fetch->until_us = now_us + ANSWER_US;
+    fetch->requested_us = now_us;
+    fetch->timeout_us = min_i64(max_i64(fetch->timeout_us, TIMEOUT_US_MIN), TIMEOUT_US_MAX);
+    fetch->until_us = now_us + fetch->timeout_us;
     buf_init(&frame, AUDIT_FRAME_MAX);
     const struct audit_frame request = {
         .kind = AUDIT_RANGE, .range = {.sequence = fetch->sequence, .first = fetch->first, .last = fetch->last}};
@@ -66,6 +72,7 @@ void audit_fetch_step(struct audit *audit, int64_t now_us)
         return;
     if (fetch->sequence != 0) {
         fetch->n_forgotten = 0; /* The peer that timed out may still have the records. */
+        fetch->timeout_us *= 2;
         skip_peer(audit, now_us);
     }
     if (now_us >= fetch->until_us)
@@ -205,6 +212,7 @@ void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_f
     if (fetch->sequence == 0 || frame->sequence != fetch->sequence || from != fetch->peer || writer->db == NULL ||
         writer->tracker.n_gaps == 0)
         return;
+    fetch->timeout_us = 2 * (now_us - fetch->requested_us);
     /* Since the request was sent, a replay of the Raft log may have filled the gap, or a newer gap may have opened. */
     const struct audit_gap *gap = &writer->tracker.gaps[newest_gap(&writer->tracker)];
     bool is_forgotten = frame->first == 0 && frame->oldest > gap->last;

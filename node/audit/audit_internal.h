@@ -86,9 +86,11 @@ struct audit_fetch {
     uint64_t sequence; /* Identifies the pending request. 0 if there is none. */
     uint64_t peer;
     uint64_t first, last;
-    int64_t until_us;  /* Timeout of the pending request, or end of the pause before the next one. */
-    uint32_t turn;     /* Selects the next peer, round-robin. */
-    uint32_t failures; /* Consecutive failures. */
+    int64_t until_us;     /* Timeout of the pending request, or end of the pause before the next one. */
+    uint32_t turn;        /* Selects the next peer, round-robin. */
+    uint32_t failures;    /* Consecutive failures. */
+    int64_t requested_us; /* Time at which the pending request was sent. */
+    int64_t timeout_us;   /* Timeout of the next request, if that exceeds the minimum. */
     /* Number of consecutive peers that have responded that they no longer retain the requested records. */
     uint32_t n_forgotten;
 };
