@@ -28,7 +28,7 @@ raft_lib = static_library('lapse-raft', peer_codecs, log_codecs,
     'replica/replica_batch.c', 'replica/replica_clock.c',
     'replica/new_epoch.c', 'replica/replica_lease.c', 'replica/replica_link.c', 'replica/replica_log.c', 'replica/replica_members.c',
     'replica/replica_disk.c', 'replica/replica_memory.c', 'replica/replica_prefer.c', 'replica/replica_silence.c', 'replica/replica_space.c',
-    'replica/replica_read.c', 'replica/replica_snapshot.c', 'replica/replica_welcome.c', 'replica/replica_write.c', 'replica/sender.c',
+    'replica/replica_read.c', 'replica/replica_snapshot.c', 'replica/replica_welcome.c', 'replica/replica_write.c', 'replica/link_window.c', 'replica/sender.c',
     'replica/transfer_receive.c', 'replica/transfer_send.c'),
   implicit_include_directories: false, override_options: busy_options, dependencies: raft_deps)
 raft_room_dep = declare_dependency(link_with: raft_lib, sources: [peer_codecs[0], log_codecs[0]], dependencies: raft_deps)

@@ -10,7 +10,7 @@
 
 /* Waits until exactly `wanted` voters are connected and have caught up, for at most --timeout. Returns an error only if
  * the status cannot be read. Otherwise `obstacle` has the code LAPSE_OK, or LAPSE_UNAVAILABLE and the reason why the
- * wait has timed out. */
+ * timeout has expired. */
 lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *obstacle,
                          struct lapse_error *error) LAPSE_MUST_USE;
 

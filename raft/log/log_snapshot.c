@@ -109,7 +109,8 @@ static lapse_result job_read(struct log *log, struct storage_job *job, struct la
         if (!lapse_is_ok(result))
             return result;
     }
-    return reading_read(log, sending, LIMIT_SNAPSHOT_CHUNK, job, error);
+    const bool is_limited = job->size > 0 && job->size < LIMIT_SNAPSHOT_CHUNK;
+    return reading_read(log, sending, is_limited ? (size_t)job->size : LIMIT_SNAPSHOT_CHUNK, job, error);
 }
 
 /* Checks that `bytes` fit on the disk with `spared` bytes left free. */

@@ -48,7 +48,7 @@ enum storage_job_type {
      * compacted. */
     STORAGE_LOAD,
     STORAGE_SAVE,        /* Writes `view` and `meta` to the file that COMMIT renames. */
-    STORAGE_READ,        /* Reads up to LIMIT_SNAPSHOT_CHUNK bytes of the snapshot at `offset`. */
+    STORAGE_READ,        /* Reads up to `size` bytes of the snapshot at `offset`. */
     STORAGE_RECEIVE,     /* Writes `chunk` at `offset` (0 starts a new file). `last` verifies the file. */
     STORAGE_RESTORE,     /* Builds a store from the received, verified file. */
     STORAGE_BACKUP_SAVE, /* Writes `view` and `meta` to a file that later snapshots do not replace. */
@@ -76,7 +76,7 @@ struct storage_job {
     struct blob *chunk; /* Bytes of a snapshot file: the output of READ, and the input of RECEIVE. */
     bool last;          /* `chunk` ends the file. Output of READ, and input of RECEIVE. */
     /* Output of READ and BACKUP_SAVE: the file's size. Input of BACKUP_SAVE and RECEIVE: an upper bound of that
-     * size. */
+     * size. Input of READ: the maximum size of the chunk, which is capped at LIMIT_SNAPSHOT_CHUNK; 0 selects the cap. */
     uint64_t size;
     uint32_t checksum;   /* Output of BACKUP_SAVE: the CRC-32 of the whole file. */
     struct store *store; /* Output of RESTORE. */

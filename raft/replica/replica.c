@@ -323,9 +323,10 @@ void replica_tick(struct replica *replica)
 static lapse_result receive_for_consensus(struct replica *replica, uint64_t from, const struct message *message,
                                           struct lapse_error *error)
 {
-    if (message->type == MESSAGE_APPEND_RESULT && message->append_result.rejected > 0 &&
-        replica->state == REPLICA_LEADER && message->envelope.term == replica->term)
-        sender_rejected(&replica->sender, from, message->append_result.rejected, consensus_match(replica->core, from));
+    if (message->type == MESSAGE_APPEND_RESULT && replica->state == REPLICA_LEADER &&
+        message->envelope.term == replica->term)
+        sender_result(&replica->sender, from, message->append_result.rejected,
+                      (uint64_t)replica_echo_us(replica, &message->envelope));
     if (message->type == MESSAGE_VOTE_REQUEST)
         abandon_silent_leader(replica, true);
     if (replica->stopped)
@@ -398,7 +399,8 @@ static lapse_result dispatch_message(struct replica *replica, uint64_t from, con
             replica_send(replica, from, &(struct message){.type = MESSAGE_PROBE_ACK});
         break;
     case MESSAGE_PROBE_ACK:
-        break; /* Only the frame's envelope (its header) matters, which was already processed. */
+        replica_pump(replica, from); /* The frame's envelope (its header) may have opened the link's window. */
+        break;
     case MESSAGE_LEASE:
         replica_lease_received(replica, from, message);
         break;

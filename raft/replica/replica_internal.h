@@ -26,6 +26,7 @@
 #include "raft/consensus/consensus.h"
 #include "raft/peers/message.h"
 #include "raft/replica/entry.h"
+#include "raft/replica/link_window.h"
 #include "raft/replica/outbox.h"
 #include "raft/replica/replica.h"
 #include "raft/replica/sender.h"
@@ -63,6 +64,7 @@ struct peer {
     int64_t turn_us;        /* When the peer reported `turn`. */
     uint64_t fit_life;      /* The peer's process ID at the last check of its fitness to lead (replica_prefer.c). */
     uint32_t fit_checks;    /* Number of consecutive checks that found the peer fit to lead. */
+    struct link_window window;
 };
 
 /* Commands that end access have their own queue (lane) to the log, with its own capacity, so they never wait behind
@@ -76,7 +78,7 @@ enum lane { LANE_ENDS, LANE_OTHERS, LANES };
  *      v       dispatched                 applied
  *   UNSENT ---------------> SENT ---------------------> (done)
  *      ^                      |
- *      '----------------------'  new leader, refusal or timeout (needs a request key if it may be in a log)
+ *      '----------------------'  new leader, refusal or loss (needs a request key if it may be in a log)
  *
  *   any stage --deadline, refusal, stop--> FINISHED --flush--> (done)
  */
@@ -95,6 +97,9 @@ struct writes {
     uint64_t next_sequence;
     int64_t due_us;              /* No deadline or resend is due before this time. */
     uint64_t sent_to, sent_term; /* The leader, and its term, to which the SENT writes went. */
+    /* The read that determines whether overdue writes were lost, and its start time, which is 0 if it is not pending. */
+    struct replica_read loss_check;
+    int64_t loss_check_us;
 };
 
 /* The stages of a read.
@@ -219,6 +224,7 @@ struct replica {
     /* A job that reads old entries from the disk is in progress. Only one runs at a time, because it delays the log's
      * syncs. */
     bool loading;
+    int64_t loaded_us; /* Time at which that job last finished. */
     struct outbox outbox;
     struct peer peers[PEERS_MAX];
     uint32_t n_peers;
@@ -304,10 +310,17 @@ void replica_set_configuration(struct replica *replica, struct blob *configurati
 /* --- replica_link.c --- */
 extern const struct consensus_effects replica_effects;
 void replica_send(struct replica *replica, uint64_t to, struct message *message);
+/* Like replica_send, for a frame with `bytes` of entries or snapshot data, which count against the link's window. */
+void replica_send_data(struct replica *replica, uint64_t to, struct message *message, size_t bytes);
+/* Returns link_window_frame_bytes for the link to node `to`. */
+uint32_t replica_frame_bytes(struct replica *replica, uint64_t to);
+/* Returns true if a frame has arrived from node `id` within the last `within_us`. */
+bool replica_has_contact(const struct replica *replica, uint64_t id, int64_t within_us);
 uint64_t replica_next_stamp(struct replica *replica);
 /* Returns a local boot time that had certainly passed when the frame was sent, or 0 if none is known. */
 int64_t replica_echo_us(const struct replica *replica, const struct message_envelope *envelope);
 void replica_observe(struct replica *replica, uint64_t from, const struct message *message);
+/* On the leader, sends node `to` the entries or snapshot chunks that its window allows. */
 void replica_pump(struct replica *replica, uint64_t to);
 /* Sends a follower the entries that were read from disk for it. */
 void replica_loaded(struct replica *replica, const struct storage_job *job);
@@ -460,6 +473,8 @@ void replica_swap_store(struct replica *replica, struct store *store, const stru
 void replica_sending_want(void *replica, uint64_t to);
 void replica_sending_ack(struct replica *replica, uint64_t from, const struct message *message);
 void replica_sending_read(struct replica *replica, struct storage_job *job);
+/* Reads the next chunk, if the windows allow it. */
+void replica_sending_continue(struct replica *replica);
 void replica_sending_tick(struct replica *replica);
 void replica_sending_abort(struct replica *replica);
 int64_t replica_sending_due_us(const struct replica *replica);

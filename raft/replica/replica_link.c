@@ -87,6 +87,31 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
     outbox_push(&replica->outbox, to, &frame);
 }
 
+uint32_t replica_frame_bytes(struct replica *replica, uint64_t to)
+{
+    return link_window_frame_bytes(&get_or_add_peer(replica, to)->window);
+}
+
+void replica_send_data(struct replica *replica, uint64_t to, struct message *message, size_t bytes)
+{
+    struct link_window *window = &get_or_add_peer(replica, to)->window;
+    replica_send(replica, to, message);
+    if (bytes == 0)
+        return;
+    link_window_record_sent(window, (int64_t)message->envelope.stamp, (int64_t)bytes);
+    /* The follower acknowledges data only after writing it, so request an immediate echo to reopen the window. */
+    if (link_window_frame_bytes(window) == 0)
+        replica_send(replica, to, &(struct message){.type = MESSAGE_PROBE});
+}
+
+bool replica_has_contact(const struct replica *replica, uint64_t id, int64_t within_us)
+{
+    for (const struct peer *peer = replica->peers; peer < replica->peers + replica->n_peers; peer++)
+        if (peer->id == id)
+            return peer->last_contact_us != 0 && replica->now.boot_us - peer->last_contact_us <= within_us;
+    return false;
+}
+
 static bool is_our_echo(const struct replica *replica, const struct message_envelope *envelope)
 {
     return envelope->echo_life == replica->life && envelope->echo_stamp <= replica->stamp;
@@ -160,6 +185,8 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
         peer->stamp = envelope->stamp;
     }
     record_round_trip(replica, peer, message);
+    link_window_record_echo(&peer->window, replica_echo_us(replica, envelope), replica_round_trip_us(replica, from),
+                            replica->now.boot_us);
     struct clock_sample sample = {.from = from,
                                   .from_leader = envelope->leading && envelope->term >= term,
                                   .era = envelope->time_era,
@@ -232,23 +259,23 @@ static void send_piece(struct replica *replica, uint64_t to, const struct sender
                                          .index_term = piece->index_term,
                                          .commit = consensus_commit(replica->core),
                                          .entries = buf_slice(&entries)}};
-    replica_send(replica, to, &message);
+    replica_send_data(replica, to, &message, entries.len);
     buf_free(&entries);
 }
 
 void replica_pump(struct replica *replica, uint64_t to)
 {
     struct sender_piece piece;
-    if (consensus_state(replica->core) != REPLICA_LEADER)
+    if (consensus_state(replica->core) != REPLICA_LEADER || replica->sender.term != consensus_term(replica->core))
         return;
     while (sender_next(&replica->sender, consensus_tail(replica->core), to, consensus_match(replica->core, to),
-                       consensus_commit(replica->core), replica->now.boot_us, &piece))
+                       consensus_commit(replica->core), replica_frame_bytes(replica, to), &piece))
         send_piece(replica, to, &piece);
+    replica_sending_continue(replica);
     uint64_t index, up_to;
     if (replica->loading || !sender_waits_for(&replica->sender, to, &index, &up_to))
         return; /* If another follower's entries are being loaded, the next heartbeat retries. */
-    int64_t last_contact_us = get_or_add_peer(replica, to)->last_contact_us;
-    if (last_contact_us == 0 || replica->now.boot_us - last_contact_us > ROUND_TRIP_US_MAX)
+    if (!replica_has_contact(replica, to, ROUND_TRIP_US_MAX))
         return; /* Load no entries for a follower that is down, because they would be read from the disk repeatedly. */
     struct storage_job *job = replica_job(STORAGE_LOAD);
     job->index = index;
@@ -262,6 +289,8 @@ void replica_pump(struct replica *replica, uint64_t to)
 void replica_loaded(struct replica *replica, const struct storage_job *job)
 {
     replica->loading = false;
+    replica->loaded_us = replica->now.boot_us;
+    consensus_unload(replica->core, replica->applied, replica->options.loaded_bytes); /* Free the previous piece. */
     consensus_reload(replica->core, job->index, job->entries, job->n_entries);
     if (job->n_entries > 0)
         replica_pump(replica, job->tag);
@@ -289,8 +318,7 @@ static void on_replicate(void *arg, uint64_t to, uint64_t index, uint64_t index_
     uint64_t term = consensus_term(replica->core);
     if (replica->sender.term != term)
         sender_reset(&replica->sender, term);
-    sender_hint(&replica->sender, to, index, index_term, up_to, consensus_match(replica->core, to),
-                replica->now.boot_us);
+    sender_hint(&replica->sender, to, index, index_term, up_to, replica->stamp);
     replica_pump(replica, to);
 }
 

@@ -3,6 +3,9 @@
 
 #include "base/check.h"
 
+/* Maximum time for which entries that were read from the disk stay in memory until a follower's link has carried them. */
+#define RELOADED_US_MAX (2000ll * 1000)
+
 struct storage_job *replica_job(enum storage_job_type type)
 {
     struct storage_job *job = mem_calloc(1, sizeof *job);
@@ -65,6 +68,10 @@ void replica_persist_entries(void *arg, uint64_t index)
 
 void replica_unload(struct replica *replica)
 {
+    const struct tail *tail = consensus_tail(replica->core);
+    if (replica->now.boot_us - replica->loaded_us < RELOADED_US_MAX &&
+        sender_needs_any(&replica->sender, tail->reloaded, tail->reloaded_end))
+        return;
     consensus_unload(replica->core, replica->applied, replica->options.loaded_bytes);
 }
 

@@ -1,7 +1,7 @@
 /* Local snapshots. The store is frozen, which is cheap, and written to a file while the log continues. That file then
  * becomes the current snapshot, and the entries that it covers are dropped.
  *
- *   threshold reached --> [wait for its turn] --> freeze, SAVE --> [deferred until observer.may_drop] --> COMMIT
+ *   threshold reached --> [wait for its turn] --> freeze, SAVE --> [deferred until may_drop] --> COMMIT
  *     --> consensus and the tail drop the entries
  *
  * All nodes have the same log, so their snapshots fall due together. The nodes take turns, so that a majority always
@@ -16,6 +16,8 @@
 #include "base/check.h"
 
 #define RETRY_US (10ll * 1000 * 1000)
+/* A follower counts as running if it has sent a frame within this time. */
+#define RUNNING_US (2000ll * 1000)
 
 /* Each snapshot writes the whole store, so no snapshot is taken until the log has reached 1/STATE_PER_LOG of the
  * store's size. Replaying that log at startup takes about half as long as loading the store. */
@@ -104,12 +106,32 @@ static bool has_turn(const struct replica *replica)
 
 /* --- Taking a snapshot -------------------------------------------------------------------------------------------- */
 
-/* Returns true if the log may be compacted. Data that is derived from the log must be durable first, unless waiting
- * would let the log fill the disk. */
+/* Returns true if a follower that is catching up still needs entries that the pending compaction would drop. It would then need
+ * another snapshot, and on a slow link each snapshot could be obsolete before it has arrived. */
+static bool is_needed_by_follower(const struct replica *replica)
+{
+    if (replica->state != REPLICA_LEADER || replica->low_on_space)
+        return false;
+    const struct members *members = consensus_members(replica->core);
+    const uint64_t index = replica->held->meta.index;
+    const uint64_t keep_from = consensus_keep_from(replica->core, index, replica->options.trailing_entries);
+    for (uint32_t i = 0; i < members->n && keep_from > consensus_tail(replica->core)->first; i++) {
+        const uint64_t id = members->list[i].id, match = consensus_match(replica->core, id);
+        if (match < keep_from && match < index && sender_is_catching_up(&replica->sender, id) &&
+            replica_has_contact(replica, id, RUNNING_US))
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if the log may be compacted. Data that is derived from the log must be durable first, and followers
+ * must have caught up, unless waiting would let the log fill the disk. */
 static bool may_drop(const struct replica *replica)
 {
     const struct tail *tail = consensus_tail(replica->core);
-    return replica->observer.may_drop == NULL || replica->observer.may_drop(replica->arg, replica->held_revision) ||
+    const bool is_derived =
+        replica->observer.may_drop == NULL || replica->observer.may_drop(replica->arg, replica->held_revision);
+    return (is_derived && !is_needed_by_follower(replica)) ||
            tail_bytes(tail, tail->snapshot_index + 1, tail_last(tail)) >=
                due_bytes(replica) + LIMIT_LOG_HELD_SNAPSHOTS * replica->options.snapshot_bytes;
 }

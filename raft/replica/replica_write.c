@@ -12,7 +12,11 @@
  *   the store remembers the key, so no write is retried for longer than LIMIT_MAJORITY_MS.
  * - A write without a key is resent only if every earlier attempt was refused.
  * - If the first of two attempts is refused, the second may still take effect, so the caller gets a result only once
- *   the second attempt is also decided. */
+ *   the second attempt is also decided.
+ *
+ * A timeout alone does not cause a resend, because a slow disk or a lagging follower would then multiply the load. The
+ * follower first reads the end of the leader's log and applies everything up to it. An overdue write that is still not
+ * applied then is not in that log. */
 #include "raft/limits.h"
 #include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
@@ -20,14 +24,17 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "proto/command/levels.h"
 
 /* Initial size of a write's buffer, which is large enough for most commands. */
 #define USUAL_COMMAND_BYTES 512u
-/* Base resend timeout. Three round trips are added to it: one to the leader, one from the leader to a majority, and one
+/* Base time after which a forwarded write is overdue. Three round trips are added to it: one to the leader, one from the leader to a majority, and one
  * for packet loss. */
 #define RESEND_US (200ll * 1000)
 #define RESEND_DOUBLINGS 4u
+/* Timeout of the read that checks for lost writes. A read that has timed out is repeated. */
+#define LOSS_CHECK_MS 5000
 /* Delay before a write is resent after a node has refused it because that node is not the leader. An immediate retry
  * would be refused again. */
 #define REFUSED_RETRY_US (20ll * 1000)
@@ -455,6 +462,33 @@ void replica_writes_forward(struct replica *replica)
 
 /* --- Timeouts ----------------------------------------------------------------------------------------------------- */
 
+static void on_loss_checked(struct replica_read *read, lapse_result result, int64_t time_ms)
+{
+    struct replica *replica = read->owner;
+    struct writes *writes = &replica->writes;
+    struct replica_write *previous;
+    (void)time_ms;
+    for (struct replica_write *write = writes->lists[WRITE_SENT].last; write != NULL; write = previous) {
+        previous = write->prev;
+        if (lapse_is_ok(result) && write->resend_us <= writes->loss_check_us)
+            handle_lost_write(writes, write);
+        else /* The delay prevents a busy loop if reads fail at once. */
+            schedule_by(writes, max_i64(write->resend_us, replica->now.boot_us + REFUSED_RETRY_US));
+    }
+    writes->loss_check_us = 0;
+}
+
+/* Starts one read for all writes that are overdue now, unless such a read is pending. */
+static void begin_loss_check(struct replica *replica)
+{
+    struct writes *writes = &replica->writes;
+    if (writes->loss_check_us != 0)
+        return;
+    writes->loss_check_us = replica->now.boot_us;
+    writes->loss_check = (struct replica_read){.done = on_loss_checked, .owner = replica, .whole_log = true};
+    replica_read(replica, &writes->loss_check, LOSS_CHECK_MS);
+}
+
 static void expire_list(struct replica *replica, enum write_stage stage)
 {
     struct writes *writes = &replica->writes;
@@ -467,10 +501,14 @@ static void expire_list(struct replica *replica, enum write_stage stage)
             continue;
         }
         schedule_by(writes, write->deadline_us);
-        if (stage == WRITE_SENT && write->resend_us <= now)
-            handle_lost_write(writes, write);
-        else if (stage == WRITE_SENT)
+        if (stage != WRITE_SENT)
+            continue;
+        if (write->resend_us > now)
             schedule_by(writes, write->resend_us);
+        else if (write->attempts == 0) /* The recipient has refused the write because it is not the leader. */
+            handle_lost_write(writes, write);
+        else
+            begin_loss_check(replica);
     }
 }
 

@@ -4,8 +4,11 @@
 
 #define PIECE_BYTES (1024u * 1024)
 #define PIECE_ENTRIES 4096u
-#define WINDOW_BYTES (8u * 1024 * 1024)
-#define RESEND_US 200000
+/* Maximum size of the entries that a follower has not acknowledged, which it must hold in memory until they are synced. */
+#define UNSYNCED_BYTES_MAX (8u * 1024 * 1024)
+/* After this many consecutive rejections, the follower's log has diverged. libraft then searches for the matching index
+ * one entry at a time, so only one entry is sent per attempt. */
+#define SEARCH_REJECTIONS 2u
 
 void sender_reset(struct sender *sender, uint64_t term)
 {
@@ -41,7 +44,7 @@ static uint64_t min64(uint64_t a, uint64_t b)
 }
 
 void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t index_term, uint64_t up_to,
-                 uint64_t match, int64_t now_us)
+                 uint64_t stamp)
 {
     struct sender_peer *peer = find_or_add_peer(sender, to);
     peer->heartbeat = true;
@@ -49,23 +52,25 @@ void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t in
     peer->anchor_term = index_term;
     if (up_to == index)
         return;
-    if (match > peer->match) {
-        peer->match = match;
-        peer->progress_us = now_us;
-    }
-    bool stalled = index + 1 < peer->next && now_us - peer->progress_us >= RESEND_US;
-    if (peer->next == 0 || stalled) {
-        peer->next = index + 1;
-        peer->progress_us = now_us;
+    if (peer->next == 0) {
+        peer->next = peer->first = index + 1;
+        peer->reset_stamp = stamp;
     }
     peer->want = up_to;
 }
 
-void sender_rejected(struct sender *sender, uint64_t from, uint64_t rejected, uint64_t match)
+void sender_result(struct sender *sender, uint64_t from, uint64_t rejected, uint64_t echo)
 {
     struct sender_peer *peer = find_peer(sender, from);
-    if (peer != NULL && rejected > match)
+    if (peer == NULL || echo <= peer->reset_stamp)
+        return;
+    if (rejected == 0) {
+        peer->rejections = 0;
+    } else if (rejected > peer->match) {
+        peer->rejections += peer->next != 0;
+        peer->is_catching_up = true;
         peer->next = 0;
+    }
 }
 
 static void fill_piece(struct sender_peer *peer, struct sender_piece *piece, uint64_t index, uint64_t index_term,
@@ -78,10 +83,15 @@ static void fill_piece(struct sender_peer *peer, struct sender_piece *piece, uin
         peer->sent_commit = sent_commit;
 }
 
-static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint64_t commit, struct sender_piece *piece)
+static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint64_t commit, uint32_t bytes_max,
+                         struct sender_piece *piece)
 {
     uint64_t last = min64(peer->want, tail_last(tail)), index = peer->next - 1;
-    if (peer->next > last || tail_bytes(tail, peer->match + 1, index) >= WINDOW_BYTES)
+    /* The entries before `first` were not sent in this term, although the follower may not have acknowledged them. */
+    uint64_t unsynced = tail_bytes(tail, peer->match < peer->first ? peer->first : peer->match + 1, index);
+    if (peer->rejections >= SEARCH_REJECTIONS)
+        last = min64(last, peer->first);
+    if (peer->next > last || bytes_max == 0 || unsynced >= UNSYNCED_BYTES_MAX)
         return false;
     uint64_t term = tail_term(tail, index);
     if ((term == 0 && index > 0) || tail_at(tail, peer->next) == NULL) {
@@ -90,9 +100,11 @@ static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint
     }
     uint32_t n = 0;
     bool must_load = tail_is_unloaded(tail, peer->next);
+    /* A disk read waits for the log's syncs, so it fetches a large piece even for a slow link. */
+    uint64_t limit = must_load ? PIECE_BYTES : min64(bytes_max, PIECE_BYTES);
     while (peer->next + n <= last && n < PIECE_ENTRIES &&
            (must_load ? peer->next + n <= tail->unloaded : !tail_is_unloaded(tail, peer->next + n)) &&
-           (n == 0 || tail_bytes(tail, peer->next, peer->next + n) <= PIECE_BYTES))
+           (n == 0 || tail_bytes(tail, peer->next, peer->next + n) <= limit))
         n++;
     if (must_load) {
         peer->load = peer->next + n - 1;
@@ -104,30 +116,47 @@ static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint
 }
 
 bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
-                 int64_t now_us, struct sender_piece *piece)
+                 uint32_t bytes_max, struct sender_piece *piece)
 {
     struct sender_peer *peer = find_peer(sender, to);
     if (peer == NULL)
         return false;
-    if (match > peer->match) {
+    if (match > peer->match)
         peer->match = match;
-        peer->progress_us = now_us;
-    }
+    if (peer->match >= commit)
+        peer->is_catching_up = false;
     peer->load = 0;
     if (peer->next != 0 && peer->next <= peer->match)
         peer->next = peer->match + 1;
-    if (peer->next != 0 && next_entries(peer, tail, commit, piece))
+    if (peer->next != 0 && next_entries(peer, tail, commit, bytes_max, piece))
         return true;
     if (!peer->heartbeat)
         return false;
-    /* A heartbeat must not refer to entries that have not been sent yet, because the follower would reject it. */
-    bool ahead = peer->next != 0 && peer->anchor >= peer->next;
-    uint64_t term = ahead ? tail_term(tail, peer->next - 1) : 0;
+    /* The follower rejects a heartbeat that refers to the last entry sent if, and only if, it lacks that entry. */
+    uint64_t term = peer->next != 0 ? tail_term(tail, peer->next - 1) : 0;
     if (term != 0)
         fill_piece(peer, piece, peer->next - 1, term, 0, commit);
     else
         fill_piece(peer, piece, peer->anchor, peer->anchor_term, 0, commit);
     return true;
+}
+
+bool sender_is_catching_up(const struct sender *sender, uint64_t id)
+{
+    for (uint32_t i = 0; i < sender->n; i++) {
+        if (sender->peers[i].id == id)
+            return sender->peers[i].is_catching_up;
+    }
+    return false;
+}
+
+bool sender_needs_any(const struct sender *sender, uint64_t first, uint64_t end)
+{
+    for (uint32_t i = 0; i < sender->n; i++) {
+        if (sender->peers[i].next >= first && sender->peers[i].next < end)
+            return true;
+    }
+    return false;
 }
 
 bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *up_to)

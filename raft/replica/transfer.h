@@ -4,8 +4,8 @@
  * A node sends one snapshot at a time (transfer_send.c):
  *
  *   IDLE --requested--> RUNNING: READ jobs -> CHUNK frames, at most TRANSFER_WINDOW_BYTES unacknowledged
- *     ^                    |     on a timeout, it resends from the last acknowledged byte
- *     '--------------------'     all acknowledged, follower busy, newer snapshot, leadership lost, or no progress
+ *     ^                    |     after a loss, it resends from the last acknowledged byte
+ *     '--------------------'     all acknowledged, follower busy, newer snapshot, leadership lost, or no response
  *
  * A node receives one snapshot at a time, and never while it writes its own (transfer_receive.c):
  *
@@ -23,17 +23,27 @@
 #include "base/limits.h"
 #include "raft/log/storage.h"
 
-/* Maximum number of bytes in flight. The receiver ignores chunks beyond this window, which bounds its memory. */
+/* Maximum number of bytes that the follower has not written. It ignores chunks beyond this window, which bounds its
+ * memory. The bytes on the link are limited separately (link_window.h). */
 #define TRANSFER_WINDOW_BYTES (8ull * LIMIT_SNAPSHOT_CHUNK)
+/* Time without progress after which either side abandons a transfer although the other side responds. A transfer waits
+ * while the leader writes a snapshot, and while the follower verifies and syncs the whole file. */
+#define TRANSFER_STALL_US (60ll * 1000 * 1000)
+/* Time without any frame from the other side after which a transfer is abandoned. */
+#define TRANSFER_SILENCE_US (5ll * 1000 * 1000)
 
 struct transfer_send {
     uint64_t to; /* The recipient, or 0 if the sender is idle. */
     uint64_t id;
+    uint64_t life;             /* The process ID of the recipient. */
     struct snapshot_meta meta; /* The snapshot's metadata, known after the first read. */
     uint64_t size;
     uint64_t read, acked; /* Byte offsets up to which the file was read, and acknowledged by the follower. */
-    bool reading, at_end;
-    int64_t progress_us, resent_us;
+    bool reading;
+    int64_t progress_us, checked_us;
+    /* Timestamp of the latest frame when the transfer was last probed or rewound. A repeated acknowledgement shows a loss
+     * only if it echoes a later timestamp. */
+    uint64_t retry_stamp;
     int64_t quiet_until_us; /* Earliest start of the next transfer. */
 };
 

@@ -3,8 +3,6 @@
 
 #include "base/check.h"
 
-#define SILENCE_US (5ll * 1000 * 1000)
-
 static void reset_transfer(struct replica *replica)
 {
     struct transfer_receive *receive = &replica->receiving;
@@ -26,7 +24,11 @@ void replica_receiving_free(struct replica *replica)
 void replica_receiving_tick(struct replica *replica)
 {
     const struct transfer_receive *receive = &replica->receiving;
-    if (receive->state == RECEIVE_RECEIVING && replica->now.boot_us - receive->last_contact_us >= SILENCE_US)
+    const int64_t idle_us = replica->now.boot_us - receive->last_contact_us;
+    if (receive->state != RECEIVE_RECEIVING || receive->unwritten > 0 || idle_us < TRANSFER_SILENCE_US)
+        return;
+    if (idle_us >= TRANSFER_STALL_US || receive->term != replica->term || replica->applied >= receive->meta.index ||
+        !replica_has_contact(replica, receive->from, TRANSFER_SILENCE_US))
         reset_transfer(replica);
 }
 
@@ -89,7 +91,9 @@ static void write_chunk(struct replica *replica, const struct message_chunk *chu
 static bool may_begin(const struct replica *replica, const struct message_chunk *chunk)
 {
     const struct transfer_receive *receive = &replica->receiving;
-    bool free = receive->state == RECEIVE_IDLE || receive->state == RECEIVE_RECEIVING;
+    /* A file that has arrived completely is not discarded while it is being verified. */
+    bool free =
+        receive->state == RECEIVE_IDLE || (receive->state == RECEIVE_RECEIVING && receive->offset < receive->size);
     return free && !replica->taking && replica->view == NULL && !consensus_installing(replica->core) &&
            chunk->index > replica->applied;
 }
@@ -113,12 +117,10 @@ lapse_result replica_receiving_chunk(struct replica *replica, uint64_t from, con
         begin_transfer(replica, from, chunk);
     }
     if (!belongs_to_transfer(receive, from, chunk))
-        return lapse_ok();
-    if (receive->unwritten >= TRANSFER_WINDOW_BYTES)
-        return lapse_ok(); /* The leader resends the chunk. */
-    if (chunk->offset == receive->offset)
+        send_ack(replica, from, chunk->sequence, 0, true); /* The transfer has completed or was abandoned. */
+    else if (chunk->offset == receive->offset && receive->unwritten < TRANSFER_WINDOW_BYTES)
         write_chunk(replica, chunk);
-    else /* After a gap or a duplicate, report the expected offset. */
+    else if (receive->unwritten == 0) /* A gap or a duplicate. Pending writes would be acknowledged anyway. */
         send_ack(replica, from, chunk->sequence, receive->offset, false);
     return lapse_ok();
 }

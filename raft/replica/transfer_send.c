@@ -1,23 +1,39 @@
-/* Sends a snapshot. See raft/replica/transfer.h. The file is read in chunks, and the amount in flight is limited
- * relative to what the follower has acknowledged as written. */
+/* Sends a snapshot. See raft/replica/transfer.h.
+ *
+ * The follower acknowledges each chunk after writing it. Chunks are resent only on one of two signs of a loss:
+ * - The follower repeats an acknowledgement, which it does for a chunk that follows a gap.
+ * - The follower accepts a *probe*. When acknowledgements stop, the first unacknowledged byte alone is resent. A
+ *   follower that already has this byte ignores it, so a slow link or disk costs only one byte per probe. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
+#include "base/minmax.h"
 
-#define RESEND_US (500ll * 1000)
-#define GIVE_UP_US (5ll * 1000 * 1000)
+#define PROBE_INTERVAL_US (500ll * 1000)
+#define PROBE_BYTES 1u
 #define PAUSE_US (1000ll * 1000)
 
-static void read_next(struct replica *replica)
+static void read_chunk(struct replica *replica, uint64_t offset, uint32_t bytes_max)
 {
-    struct transfer_send *send = &replica->sending;
-    if (send->to == 0 || send->reading || send->at_end || send->read - send->acked >= TRANSFER_WINDOW_BYTES)
-        return;
     struct storage_job *job = replica_job(STORAGE_READ);
-    job->offset = send->read;
-    job->tag = send->id;
-    send->reading = true;
+    job->offset = offset;
+    job->size = bytes_max;
+    job->tag = replica->sending.id;
+    replica->sending.reading = true;
     replica->io.storage(replica->arg, job);
+}
+
+void replica_sending_continue(struct replica *replica)
+{
+    const struct transfer_send *send = &replica->sending;
+    if (send->to == 0 || send->reading || send->read - send->acked >= TRANSFER_WINDOW_BYTES)
+        return;
+    /* The first chunk is sent alone, because the follower may be busy. */
+    if (send->read > 0 && (send->acked == 0 || send->read == send->size))
+        return;
+    const uint32_t bytes_max = replica_frame_bytes(replica, send->to);
+    if (bytes_max > 0)
+        read_chunk(replica, send->read, bytes_max);
 }
 
 static void end_transfer(struct replica *replica)
@@ -40,9 +56,10 @@ void replica_sending_want(void *arg, uint64_t to)
         return; /* libraft requests the snapshot transfer again later. */
     *send = (struct transfer_send){.to = to,
                                    .id = replica_next_stamp(replica),
+                                   .life = replica_get_peer_status(replica, to).life,
                                    .progress_us = replica->now.boot_us,
-                                   .resent_us = replica->now.boot_us};
-    read_next(replica);
+                                   .checked_us = replica->now.boot_us};
+    replica_sending_continue(replica);
 }
 
 static void send_chunk(struct replica *replica, const struct storage_job *job)
@@ -58,7 +75,7 @@ static void send_chunk(struct replica *replica, const struct storage_job *job)
                                       .configuration = blob_slice(send->meta.configuration),
                                       .data = blob_slice(job->chunk),
                                       .last = job->last}};
-    replica_send(replica, send->to, &chunk);
+    replica_send_data(replica, send->to, &chunk, job->chunk->len);
 }
 
 /* Returns false if the file is no longer the one with which the transfer began. */
@@ -83,52 +100,55 @@ void replica_sending_read(struct replica *replica, struct storage_job *job)
         end_transfer(replica);
         return;
     }
-    if (job->offset == send->read) { /* The offsets differ if a timeout has rewound the transfer during the read. */
+    if (job->offset == send->read) {
         send->read += job->chunk->len;
-        send->at_end = job->last;
         send_chunk(replica, job);
-    }
-    read_next(replica);
+    } else if (job->offset == send->acked && job->chunk->len == PROBE_BYTES) {
+        send_chunk(replica, job);
+        send->retry_stamp = replica->stamp;
+    } /* Otherwise an acknowledgement has moved the offsets during the read. */
+    replica_sending_continue(replica);
 }
 
 void replica_sending_ack(struct replica *replica, uint64_t from, const struct message *message)
 {
     const struct message_chunk_ack *ack = &message->chunk_ack;
     struct transfer_send *send = &replica->sending;
-    if (send->to != from || ack->sequence != send->id || ack->offset > send->read)
+    if (send->to != from || ack->sequence != send->id || send->size == 0 || ack->offset > send->size)
         return;
+    if (ack->busy || ack->offset == send->size) {
+        end_transfer(replica);
+        return;
+    }
+    const bool is_repeated =
+        ack->offset == send->acked && (uint64_t)replica_echo_us(replica, &message->envelope) > send->retry_stamp;
+    if (is_repeated || ack->offset == send->acked + PROBE_BYTES || ack->offset > send->read) {
+        send->read = ack->offset;
+        send->retry_stamp = replica->stamp;
+    }
     if (ack->offset > send->acked) {
         send->acked = ack->offset;
         send->progress_us = replica->now.boot_us;
     }
-    if (ack->busy || (send->at_end && send->acked == send->size))
-        end_transfer(replica);
-    else
-        read_next(replica);
+    replica_sending_continue(replica);
 }
 
-static int64_t resend_at(const struct transfer_send *send)
+int64_t replica_sending_due_us(const struct replica *replica)
 {
-    return (send->progress_us > send->resent_us ? send->progress_us : send->resent_us) + RESEND_US;
+    const struct transfer_send *send = &replica->sending;
+    return send->to == 0 ? INT64_MAX : max_i64(send->progress_us, send->checked_us) + PROBE_INTERVAL_US;
 }
 
 void replica_sending_tick(struct replica *replica)
 {
     struct transfer_send *send = &replica->sending;
-    int64_t now = replica->now.boot_us;
-    if (send->to == 0 || now < resend_at(send))
+    if (replica->now.boot_us < replica_sending_due_us(replica))
         return;
-    if (now - send->progress_us >= GIVE_UP_US) {
+    send->checked_us = replica->now.boot_us;
+    if (replica->now.boot_us - send->progress_us >= TRANSFER_STALL_US ||
+        !replica_has_contact(replica, send->to, TRANSFER_SILENCE_US) ||
+        replica_get_peer_status(replica, send->to).life != send->life)
         end_transfer(replica);
-        return;
-    }
-    send->resent_us = now;
-    send->read = send->acked;
-    send->at_end = false;
-    read_next(replica);
-}
-
-int64_t replica_sending_due_us(const struct replica *replica)
-{
-    return replica->sending.to == 0 ? INT64_MAX : resend_at(&replica->sending);
+    else if (!send->reading && send->acked < send->read)
+        read_chunk(replica, send->acked, PROBE_BYTES);
 }

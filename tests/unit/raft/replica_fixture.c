@@ -40,6 +40,12 @@ static void on_send(void *arg, uint64_t to, struct slice bytes)
     CHECK(lapse_is_ok(frame_decode(bytes, &message, NULL)));
     fixture->turn_frames_sent += message.type == MESSAGE_SNAPSHOT_TURN;
     node->acknowledgements += message.type == MESSAGE_APPEND_RESULT;
+    node->forwards += message.type == MESSAGE_FORWARD;
+    node->entry_bytes += message.type == MESSAGE_APPEND ? message.append.entries.len : 0;
+    if (message.type == MESSAGE_CHUNK) {
+        node->chunk_bytes += message.chunk.data.len;
+        node->snapshot_size = message.chunk.size;
+    }
     node->early_times += message.envelope.leading && message.envelope.time_us > 0 && fixture_status(node).time_ms == 0;
     struct fixture_frame *frame = mem_calloc(1, sizeof *frame);
     frame->from = node->id;

@@ -46,8 +46,10 @@ struct fixture_node {
     uint32_t leases; /* Number of lease frames received. */
     uint64_t lease_from, lease_life, lease_term;
     char lease[32];
-    uint32_t loads;            /* Number of times that entries were loaded from disk. */
-    uint32_t acknowledgements; /* Number of acknowledgements sent. */
+    uint32_t loads;                                   /* Number of times that entries were loaded from disk. */
+    uint32_t acknowledgements;                        /* Number of acknowledgements sent. */
+    uint32_t forwards;                                /* Number of FORWARD frames sent. */
+    uint64_t entry_bytes, chunk_bytes, snapshot_size; /* Data sent, and the size of the last snapshot sent. */
     uint32_t round_trips;
     int64_t round_trip_us_max;
 };

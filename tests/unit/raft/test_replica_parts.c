@@ -495,12 +495,13 @@ Test(tail, it_knows_terms_and_sums_through_appends_truncations_and_snapshots)
 struct flow {
     struct sender sender;
     struct tail tail;
-    int64_t now_us;
+    uint64_t stamp; /* Timestamp of the latest frame. */
+    uint32_t bytes_max;
 };
 
 static struct flow flow_of(uint32_t entries, size_t bytes)
 {
-    struct flow flow = {.now_us = SECOND};
+    struct flow flow = {.stamp = 1, .bytes_max = UINT32_MAX};
     tail_init(&flow.tail, 1);
     for (uint32_t i = 0; i < entries; i++)
         append_entry(&flow.tail, 1, bytes);
@@ -513,7 +514,8 @@ static uint32_t send_entries(struct flow *flow, uint64_t match, uint32_t *pieces
     struct sender_piece piece;
     uint32_t n = 0;
     *pieces = 0;
-    while (sender_next(&flow->sender, &flow->tail, 2, match, 0, flow->now_us, &piece)) {
+    while (sender_next(&flow->sender, &flow->tail, 2, match, 0, flow->bytes_max, &piece)) {
+        flow->stamp++;
         n += piece.n;
         ++*pieces;
     }
@@ -524,28 +526,62 @@ Test(sender, entries_in_flight_are_not_sent_twice)
 {
     struct flow flow = flow_of(10, 100);
     uint32_t pieces;
-    sender_hint(&flow.sender, 2, 0, 0, 5, 0, flow.now_us);
+    sender_hint(&flow.sender, 2, 0, 0, 5, flow.stamp);
     expect_eq(send_entries(&flow, 0, &pieces), 5);
-    sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
     expect_eq(send_entries(&flow, 0, &pieces), 5, "only new entries are sent");
-    sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
     expect_eq(send_entries(&flow, 0, &pieces), 0);
     expect_eq(pieces, 1, "a heartbeat instead");
     tail_free(&flow.tail);
 }
 
-Test(sender, after_a_refusal_or_a_long_silence_everything_is_sent_again)
+Test(sender, entries_are_resent_once_after_a_rejection_and_never_after_a_delay)
+{
+    struct flow flow = flow_of(10, 100);
+    struct sender_piece piece;
+    uint32_t pieces;
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
+    expect_eq(send_entries(&flow, 0, &pieces), 10);
+    flow.stamp += 60 * SECOND;
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
+    expect(sender_next(&flow.sender, &flow.tail, 2, 0, 0, flow.bytes_max, &piece));
+    expect(piece.index == 10 && piece.n == 0, "the heartbeat would reveal a loss");
+    const uint64_t heartbeat = flow.stamp;
+    sender_result(&flow.sender, 2, 10, heartbeat - 1);
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
+    expect_eq(send_entries(&flow, 0, &pieces), 10);
+    sender_result(&flow.sender, 2, 10, heartbeat);
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
+    expect_eq(send_entries(&flow, 0, &pieces), 0, "the second rejection reports the same loss");
+    tail_free(&flow.tail);
+}
+
+Test(sender, the_search_in_a_diverged_log_sends_one_entry_per_attempt)
+{
+    struct flow flow = flow_of(100, 100);
+    uint32_t pieces;
+    for (uint64_t index = 50; index > 40; index--) {
+        sender_result(&flow.sender, 2, index + 1, flow.stamp);
+        sender_hint(&flow.sender, 2, index, 1, 100, flow.stamp);
+        expect_eq(send_entries(&flow, 0, &pieces), index >= 49 ? 100 - index : 1);
+    }
+    sender_result(&flow.sender, 2, 0, flow.stamp);
+    expect_eq(send_entries(&flow, 0, &pieces), 58);
+    tail_free(&flow.tail);
+}
+
+Test(sender, a_closed_link_window_lets_only_heartbeats_pass)
 {
     struct flow flow = flow_of(10, 100);
     uint32_t pieces;
-    sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
+    flow.bytes_max = 0;
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
+    expect_eq(send_entries(&flow, 0, &pieces), 0);
+    expect_eq(pieces, 1);
+    flow.bytes_max = 250;
     expect_eq(send_entries(&flow, 0, &pieces), 10);
-    sender_rejected(&flow.sender, 2, 5, 0);
-    sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
-    expect_eq(send_entries(&flow, 0, &pieces), 10);
-    flow.now_us += SECOND;
-    sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
-    expect_eq(send_entries(&flow, 0, &pieces), 10);
+    expect_eq(pieces, 5);
     tail_free(&flow.tail);
 }
 
@@ -553,7 +589,7 @@ Test(sender, bytes_in_flight_are_bounded_and_acknowledgements_open_the_window)
 {
     struct flow flow = flow_of(100, 512 * 1024);
     uint32_t pieces;
-    sender_hint(&flow.sender, 2, 0, 0, 100, 0, flow.now_us);
+    sender_hint(&flow.sender, 2, 0, 0, 100, flow.stamp);
     uint32_t first = send_entries(&flow, 0, &pieces);
     expect(first >= 16 && first <= 18, "8 MiB and a piece at most, not %u entries", first);
     expect_geq(pieces, 8, "in pieces of a megabyte");
@@ -568,10 +604,10 @@ Test(sender, a_heartbeat_follows_the_sent_entries_and_not_the_withheld_ones)
     struct flow flow = flow_of(100, 512 * 1024);
     struct sender_piece piece;
     uint32_t pieces;
-    sender_hint(&flow.sender, 2, 0, 0, 100, 0, flow.now_us);
+    sender_hint(&flow.sender, 2, 0, 0, 100, flow.stamp);
     uint32_t sent = send_entries(&flow, 0, &pieces);
-    sender_hint(&flow.sender, 2, 100, 1, 100, 0, flow.now_us);
-    expect(sender_next(&flow.sender, &flow.tail, 2, 0, 0, flow.now_us, &piece));
+    sender_hint(&flow.sender, 2, 100, 1, 100, flow.stamp);
+    expect(sender_next(&flow.sender, &flow.tail, 2, 0, 0, flow.bytes_max, &piece));
     expect_eq(piece.n, 0);
     expect_eq(piece.index, sent);
     tail_free(&flow.tail);
@@ -582,7 +618,7 @@ Test(sender, a_commit_is_announced_once_and_only_as_far_as_it_was_acknowledged)
     struct flow flow = flow_of(10, 100);
     struct sender_piece piece;
     uint32_t pieces;
-    sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
     (void)send_entries(&flow, 0, &pieces);
     expect(!sender_announce(&flow.sender, &flow.tail, 2, 0, 10, &piece));
     expect(sender_announce(&flow.sender, &flow.tail, 2, 6, 10, &piece));
