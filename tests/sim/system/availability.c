@@ -4,6 +4,7 @@
 
 #include "base/minmax.h"
 #include "client/lib/guard/guard_internal.h"
+#include "tests/sim/system/catch_up.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
@@ -16,10 +17,8 @@
 #define BATCH_SUBJECT SUBJECT_PREFIX "batch"
 #define HOUR_MS 3600000
 
-/* The operating envelope. A simulated sync takes up to 1.5 times the mean. */
+/* The rest of the operating envelope. */
 #define ROUND_TRIP_US_MAX (200 * MILLISECOND)
-#define BYTES_PER_SECOND_MIN 2000000
-#define MEAN_SYNC_US_MAX (200 * MILLISECOND)
 #define REVOCATIONS_PER_SECOND_MAX 1000
 
 /* A batch has few grants, which have long justifications. Its 10 MB occupy the slowest link for more than a lease. */
@@ -97,7 +96,11 @@ void availability_prepare(void)
     CHECK(request_grant(requesters[0], args, id));
     /* Either the batch expires during the run, or revoke_batch finds it active. */
     batch_deadline_ms = history_time_ms() + (sim_chance(50) ? sim_between(12000, 16000) : HOUR_MS);
-    if (feature_is_enabled(WITH_LARGE_BATCH))
+    if (feature_is_enabled(WITH_SLOW_CATCH_UP)) {
+        batch_deadline_ms = history_time_ms() + HOUR_MS;
+        catch_up_kill_follower();
+    }
+    if (feature_is_enabled(WITH_LARGE_BATCH) || feature_is_enabled(WITH_SLOW_CATCH_UP))
         run_requesters(request_part_of_batch, REQUESTERS * CALLS_PER_REQUESTER);
 }
 
@@ -178,9 +181,11 @@ static void lose_node(void *unused)
 
 void availability_run(void *unused)
 {
-    struct thread *threads[2], **end = threads;
+    struct thread *threads[3], **end = threads;
     for (uint32_t i = 0; i < cluster.n_nodes && feature_is_enabled(WITH_SLOW_SYNCS); i++)
         cluster.nodes[i].host->sync_us = sim_chance(50) ? MEAN_SYNC_US_MAX : sim_spread(MILLISECOND, MEAN_SYNC_US_MAX);
+    if (feature_is_enabled(WITH_SLOW_CATCH_UP))
+        *end++ = thread_spawn(catch_up_run, NULL);
     if (feature_is_enabled(WITH_LOST_NODE))
         *end++ = thread_spawn(lose_node, NULL);
     if (feature_is_enabled(WITH_LARGE_BATCH) && batch_deadline_ms > history_time_ms() + HOUR_MS / 2)

@@ -7,6 +7,10 @@
 
 #include "tests/sim/system/world.h"
 
+/* Limits of the operating envelope. A simulated sync takes up to 1.5 times the mean. */
+#define BYTES_PER_SECOND_MIN 2000000
+#define MEAN_SYNC_US_MAX (200 * MILLISECOND)
+
 /* Returns whether the run has any persistent condition. Enforcement points then have the default lease. */
 bool availability_has_profile(void);
 /* Returns whether a grant of this subject belongs to the bystander or to the load. world.grants omits these grants. */

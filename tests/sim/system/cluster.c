@@ -141,6 +141,8 @@ static void draw_config(void)
         config->snapshot_bytes = (uint64_t)sim_spread(1000, 16000);
         config->ring_events = (uint32_t)sim_spread(16, 256);
     }
+    if (feature_is_enabled(WITH_SLOW_CATCH_UP) && sim_chance(50))
+        config->snapshot_bytes = 4u << 20; /* The returning follower then needs a snapshot. */
     if (feature_is_enabled(WITH_FAR_REGIONS))
         config->election_timeout_ms = 1500;
     else if (feature_is_enabled(WITH_REGIONS))

@@ -46,7 +46,8 @@
     X(WITH_DISTANT_POINTS, "distant-points", 0)                                                                        \
     X(WITH_LARGE_BATCH, "large-batch", 0)                                                                              \
     X(WITH_SLOW_SYNCS, "slow-syncs", 0)                                                                                \
-    X(WITH_LOST_NODE, "lost-node", 0)
+    X(WITH_LOST_NODE, "lost-node", 0)                                                                                  \
+    X(WITH_SLOW_CATCH_UP, "slow-catch-up", 0)
 
 #define FEATURES(X)                                                                                                    \
     COMMAND_FEATURES(X)                                                                                                \

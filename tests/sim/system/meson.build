@@ -1,7 +1,7 @@
 # The whole-system simulation: world.h.
 system_sources = files(
   'runtime/loop.c', 'runtime/network.c', 'runtime/platform.c', 'runtime/scheduler.c', 'runtime/threads.c',
-  'availability.c', 'breaks.c', 'cluster.c', 'commands.c', 'exposures.c', 'faults.c', 'features.c', 'history.c', 'main.c', 'oracle.c',
+  'availability.c', 'breaks.c', 'catch_up.c', 'cluster.c', 'commands.c', 'exposures.c', 'faults.c', 'features.c', 'history.c', 'main.c', 'oracle.c',
   'points.c', 'scenario.c', 'workload.c')
 system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
   command: [python, '@INPUT0@', '@OUTPUT@', system_sources])
@@ -45,6 +45,7 @@ system_tests = {
   'sim of G11 with large snapshots under load': ['--seeds', '1', '--with', 'large-batch,sustained-load,distant-points'],
   'sim of G11 with a lost node': ['--seeds', '4', '--with', 'sustained-load,lost-node'],
   'sim of G11 with slow syncs': ['--seeds', '4', '--with', 'sustained-load,slow-syncs,lost-node'],
+  'sim of G11 with a slow catch-up': ['--first', '2', '--seeds', '3', '--with', 'sustained-load,slow-catch-up'],
   'sim of G5 under load and faults': ['--seeds', '4', '--with', 'sustained-load,distant-points,node-kill,point-partition,point-pause'],
   'sim of the system is deterministic': ['--first', '6001', '--seeds', '15', '--twice'],
 }

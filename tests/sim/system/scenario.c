@@ -183,8 +183,8 @@ static void run_scenario(void *unused)
     history_start_subscriber(process_current()->host);
     points_create();
     (void)thread_spawn(oracle_monitor, NULL);
-    run_activity(feature_is_enabled(WITH_LARGE_BATCH) ? 20 * SECOND : sim_between(8 * SECOND, 20 * SECOND), operator,
-                 true);
+    const bool is_long = feature_is_enabled(WITH_LARGE_BATCH) || feature_is_enabled(WITH_SLOW_CATCH_UP);
+    run_activity(is_long ? 20 * SECOND : sim_between(8 * SECOND, 20 * SECOND), operator, true);
     if (feature_is_enabled(WITH_ROLLBACK)) {
         observe_rollback();
         sim_stop();
