@@ -178,6 +178,8 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
         replica->silent.members = envelope->silent_members;
         replica->silent.term = envelope->term;
     }
+    if (peer->life != envelope->life) /* A restarted node may have moved, so measure its round trip again. */
+        peer->trips_us[0] = peer->trips_us[1] = 0;
     if (peer->life != envelope->life || (uint64_t)replica_echo_us(replica, envelope) >= peer->awaited_stamp)
         peer->awaited_stamp = 0;
     if (peer->life != envelope->life || peer->stamp < envelope->stamp) {
