@@ -263,12 +263,12 @@ class Enforcement(unittest.TestCase):
 
     def test_the_address_of_a_synchronizing_point_comes_last(self):
         grant = self.cluster.request_active(resource="db/prod/order")
-        starting = self.point(scope=[grant.resource], address="postgresql://db-1:5432", synchronize_first=True)
-        eventually("the point is registered", lambda: starting.responses)
-        ready = self.point(scope=[grant.resource], address="postgresql://db-2:5432")
-        ready.wait_served()
+        for number in (1, 2, 3):
+            terms = dict(id=f"order-{number}", address=f"postgresql://db-{number}:5432", synchronize_first=number != 2)
+            point = self.point(scope=[grant.resource], **terms)
+            eventually("the point is registered", lambda: point.responses)
         found = self.cluster.call("dev1", "Enforcement", "FindPoints", grant_id=grant.id).points
-        self.assertEqual([point.id for point in found], [ready.id, starting.id])
+        self.assertEqual((found[0].id, len(found)), ("order-2", 3))
 
     # --- Ending a registration
 
