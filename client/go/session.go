@@ -102,7 +102,7 @@ func (a *Agent) Begin(ctx context.Context, request Request) (*Session, error) {
 // register adds a session to the current run, and returns false if there is none.
 func (a *Agent) register(s *Session, address string) bool {
 	if net.ParseIP(address) == nil {
-		address = "" // The agent denies the request. batchSize relies on short names.
+		address = "" // A batch of confirmations relies on short names.
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
