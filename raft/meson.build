@@ -25,7 +25,7 @@ raft_lib = static_library('lapse-raft', peer_codecs, log_codecs,
     'consensus/consensus_vote.c', 'consensus/members.c', 'consensus/tail.c'),
   files(
     'replica/entry.c', 'replica/outbox.c', 'replica/replica.c', 'replica/replica_apply.c', 'replica/replica_backup.c',
-    'replica/replica_batch.c', 'replica/replica_clock.c',
+    'replica/replica_batch.c', 'replica/replica_classify.c', 'replica/replica_clock.c',
     'replica/new_epoch.c', 'replica/replica_lease.c', 'replica/replica_link.c', 'replica/replica_log.c', 'replica/replica_members.c',
     'replica/replica_disk.c', 'replica/replica_memory.c', 'replica/replica_prefer.c', 'replica/replica_silence.c', 'replica/replica_space.c',
     'replica/replica_read.c', 'replica/replica_snapshot.c', 'replica/replica_welcome.c', 'replica/replica_write.c', 'replica/link_window.c', 'replica/sender.c',

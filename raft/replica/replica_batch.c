@@ -20,101 +20,12 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
-#include "proto/model.h"
 #include "store/operations/command_validate.h"
 
 /* Maximum number of commands that end access in one entry. The rest of the entry is left for other commands. */
 #define ENDS_PER_ENTRY (LIMIT_ENTRY_COMMANDS / 4 * 3)
 
 /* --- Commands from other nodes ------------------------------------------------------------------------------------ */
-
-static uint32_t roles_bound_to(const struct store *store, struct slice member)
-{
-    struct role_binding binding;
-    for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
-        if (slice_equal(binding.member, member))
-            return binding.roles;
-    return 0;
-}
-
-/* Returns true for commands that are refused while disk space or memory is low. Terminating a session is refused too,
- * because it removes no access and can be requested any number of times. */
-static bool creates_access(const struct replica *replica, const struct command *command)
-{
-    struct scim_resource resource = {0};
-    struct change_set set = {0};
-    struct change_item item;
-    struct command_set_role_expiry change;
-    switch (command->type) {
-    case COMMAND_TERMINATE_SESSION:
-    case COMMAND_RECORD_USE:  /* The reporting point or node keeps the refused records and retries. */
-    case COMMAND_SET_CATALOG: /* The enforcement point sends a refused catalog again. */
-    case COMMAND_REQUEST:
-    case COMMAND_APPROVE:
-    case COMMAND_SET_TOKEN:
-    case COMMAND_PUT_ELIGIBILITY:
-    case COMMAND_CERTIFY_ELIGIBILITY:
-    case COMMAND_ENABLE_ACCOUNT:
-        return true;
-    case COMMAND_PUT_SCIM_RESOURCE: /* A SCIM resource that does not disable a user only consumes space. */
-        return !scim_resource_read(command->put_scim_resource.resource, &resource) || !resource.inactive;
-    case COMMAND_APPLY_CHANGES:
-        for (bool good = change_set_read(command->apply_changes.changes, &set);
-             good && change_item_next(&set.items, &item);) {
-            const struct command one = change_item_command(command, &set, &item);
-            if (creates_access(replica, &one))
-                return true;
-        }
-        return false;
-    case COMMAND_UPDATE_SCIM_MEMBERS:
-        return command->update_scim_members.add;
-    case COMMAND_SET_ROLES:
-    case COMMAND_SET_ROLE_EXPIRY:
-        /* Refuse only a change that adds roles. Existing roles can still be recertified, so a full disk does not make
-         * them expire. */
-        change = command_role_change(command);
-        return (change.roles & ~roles_bound_to(replica->store, change.member)) != 0;
-    default:
-        return false;
-    }
-}
-
-enum lane replica_lane_of(const struct replica *replica, const struct command *command)
-{
-    switch (command->type) {
-    case COMMAND_DENY:
-    case COMMAND_CANCEL:
-    case COMMAND_COMPLETE:
-    case COMMAND_REVOKE:
-    case COMMAND_REVOKE_MATCHING:
-    case COMMAND_LOCK:
-    case COMMAND_OFFBOARD:
-    case COMMAND_CONFIRM_HOLD:
-    case COMMAND_REMOVE_SCIM_CLIENT:
-    case COMMAND_DELETE_SCIM_RESOURCE:
-    case COMMAND_REMOVE_ELIGIBILITY:
-    case COMMAND_RECORD_RECEIPTS:
-    case COMMAND_DEREGISTER_POINT:
-    case COMMAND_REPORT_EXPOSURES:
-        return LANE_ENDS;
-    case COMMAND_SET_ROLES:
-    case COMMAND_PUT_SCIM_RESOURCE:
-    case COMMAND_UPDATE_SCIM_MEMBERS:
-        return creates_access(replica, command) ? LANE_OTHERS : LANE_ENDS;
-    default:
-        return LANE_OTHERS;
-    }
-}
-
-lapse_result replica_admits(const struct replica *replica, struct slice bytes, struct lapse_error *error)
-{
-    struct command command;
-    bool has_space = lapse_is_ok(replica_space_admits(replica, NULL));
-    if ((has_space && replica_short_of_memory(replica) == 0) || !lapse_is_ok(command_decode(bytes, &command)) ||
-        !creates_access(replica, &command))
-        return lapse_ok();
-    return has_space ? replica_memory_admits(replica, &command, error) : replica_space_admits(replica, error);
-}
 
 static bool is_internal_command(enum command_type type)
 {

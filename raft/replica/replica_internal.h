@@ -7,6 +7,7 @@
  *   replica_disk.c      detection of a hung disk
  *   replica_apply.c     applying committed entries to the store
  *   replica_batch.c     the leader: batching commands into entries, expiry
+ *   replica_classify.c  which commands have priority, and which are accepted during a shortage
  *   replica_write.c     waiting writes, on any node
  *   replica_read.c      waiting reads, on any node, and the leader's confirmation rounds
  *   replica_clock.c     cluster time after a reboot of all machines
@@ -366,8 +367,10 @@ void replica_batch_submit(struct replica *replica, struct log_entry *entries, ui
 /* Adds a command that the cluster itself issues. */
 void replica_batch_add_own(struct entry_writer *writer, const struct command *command, uint64_t sequence);
 int64_t replica_batch_due_us(const struct replica *replica);
+
+/* --- replica_classify.c --- */
 enum lane replica_lane_of(const struct replica *replica, const struct command *command);
-/* Returns RESOURCE_EXHAUSTED for a command that creates access while disk space or a voter's memory is low. */
+/* Returns RESOURCE_EXHAUSTED for a command that needs disk space or memory while that resource is low. */
 lapse_result replica_admits(const struct replica *replica, struct slice command,
                             struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -436,7 +439,7 @@ lapse_result replica_memory_admits(const struct replica *replica, const struct c
                                    struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- replica_space.c --- */
-/* Returns RESOURCE_EXHAUSTED if a lack of disk space forbids commands that create access. */
+/* Returns RESOURCE_EXHAUSTED if a lack of disk space forbids the commands that may not use the reserve. */
 lapse_result replica_space_admits(const struct replica *replica, struct lapse_error *error) LAPSE_MUST_USE;
 /* Transfers leadership if this node's disk is full. replica_flush always calls it. */
 void replica_space_check(struct replica *replica);

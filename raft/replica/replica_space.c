@@ -1,5 +1,5 @@
-/* Handles full disks. Commands that create access need a majority with free space. Commands that end access may use the
- * remaining space.
+/* Handles full disks. Commands that end access may use the remaining space, and all others need a majority with free
+ * space (replica_classify.c).
  *
  *   each node --every 100 ms while it is low on space--> SHORTAGE --> all members
  *

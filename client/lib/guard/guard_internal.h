@@ -140,6 +140,7 @@ struct guard_stream {
     /* The period over which points spread their reconnects if this node fails, as announced in the latest pong. */
     uint32_t reconnect_window_ms;
     int64_t reports_retry_us; /* No session report is sent before this time. */
+    int64_t reports_pause_us; /* The pause after the last refused session report; 0 once a report is accepted. */
     struct lapse_error fault; /* Why the guard is closing the stream; its code is OK otherwise. */
 };
 

@@ -19,6 +19,11 @@
 #define TOKENS_LEFT_TO_ACKS 100
 #define PING_GAP_US 60000 /* Minimum interval between pings. A node accepts 20 pings per second. */
 #define REPORT_RETRY_US 100000
+/* While the cluster refuses session reports, for example because its disks are full, the pause between attempts doubles
+ * up to this maximum, and each attempt sends only REFUSED_REPORTS_IN_FLIGHT reports. Otherwise the retries would use up
+ * the point's rate limit at its node. */
+#define REFUSED_REPORTS_PAUSE_US_MAX 1000000
+#define REFUSED_REPORTS_IN_FLIGHT 8u
 #define REFUSALS_PAUSE_US 900000
 
 /* --- Messages ----------------------------------------------------------------------------------------------------- */
@@ -203,8 +208,9 @@ static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
 static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_sessions *sessions = &guard->sessions;
-    while (!TAILQ_EMPTY(&sessions->turns) && sessions->n_in_flight < LIMIT_GUARD_REPORTS_IN_FLIGHT &&
-           !guard->stream.full) {
+    const uint32_t in_flight_max =
+        guard->stream.reports_pause_us == 0 ? LIMIT_GUARD_REPORTS_IN_FLIGHT : REFUSED_REPORTS_IN_FLIGHT;
+    while (!TAILQ_EMPTY(&sessions->turns) && sessions->n_in_flight < in_flight_max && !guard->stream.full) {
         if (!may_send(guard) || now_us < guard->stream.reports_retry_us)
             return max_i64(now_us + 1000, guard->stream.reports_retry_us);
         const struct session_report *report = session_reports_take(sessions);
@@ -237,10 +243,20 @@ static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
     return INT64_MAX;
 }
 
+/* Pauses the session reports after a refusal. The other refusals of the same attempt do not extend the pause. */
+static void pause_reports(struct guard_stream *stream, int64_t now_us)
+{
+    if (now_us < stream->reports_retry_us)
+        return;
+    stream->reports_pause_us =
+        min_i64(max_i64(2 * stream->reports_pause_us, REPORT_RETRY_US), REFUSED_REPORTS_PAUSE_US_MAX);
+    stream->reports_retry_us = now_us + stream->reports_pause_us;
+}
+
 bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_result *result)
 {
     const enum lapse_code code = (enum lapse_code)result->code;
-    const int64_t retry_us = guard_now_us(guard) + REPORT_RETRY_US;
+    const int64_t now_us = guard_now_us(guard);
     const bool is_exposures = strcmp(result->request_id, EXPOSURE_REPORT_ID) == 0;
     if (!is_exposures && !slice_starts_with(slice_str(result->request_id), slice_str(SESSION_REPORT_ID)))
         return false;
@@ -249,13 +265,15 @@ bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_re
                           code == LAPSE_NOT_FOUND || code == LAPSE_ALREADY_EXISTS || code == LAPSE_FAILED_PRECONDITION;
     pthread_mutex_lock(&guard->lock);
     if (is_exposures)
-        guard_exposures_conclude(&guard->sessions.exposures, code == LAPSE_OK, retry_us);
+        guard_exposures_conclude(&guard->sessions.exposures, code == LAPSE_OK, now_us + REPORT_RETRY_US);
     else
         session_reports_conclude(&guard->sessions, strtoull(result->request_id + strlen(SESSION_REPORT_ID), NULL, 10),
                                  !is_final);
     pthread_mutex_unlock(&guard->lock);
-    if (!is_exposures && !is_final)
-        guard->stream.reports_retry_us = retry_us;
+    if (!is_exposures && is_final)
+        guard->stream.reports_pause_us = 0;
+    else if (!is_exposures)
+        pause_reports(&guard->stream, now_us);
     return true;
 }
 

@@ -561,6 +561,33 @@ Test(guard_exposures, an_open_session_is_reported_again_for_a_new_instance_but_n
     end(&f);
 }
 
+Test(guard_exposures, G8_refused_session_reports_are_kept_and_delay_no_confirmation)
+{
+    enum { SESSIONS = 200 };
+    struct fixture f;
+    begin_point(&f, 60000);
+    add_grant(&f);
+    struct lapse_guard_session *bystander = enter_table(&f, 0);
+    WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
+    SET(f.edge, refuses_reports, LAPSE_RESOURCE_EXHAUSTED);
+    const int64_t start_ms = clock_boot_ms();
+    lapse_guard_session_close(start_session(&f), NULL);
+    WAIT_FOR(f.edge, f.edge->messages.n_began >= 3); /* The guard has retried the refused report. */
+    for (int i = 1; i < SESSIONS; i++)
+        lapse_guard_session_close(start_session(&f), NULL);
+    WAIT_FOR(f.edge, f.edge->messages.n_began >= 3 + 8);
+    wait_confirmed(&f, revoke_grant(&f, 1));
+    /* The guard sends at most 8 reports every 100 ms. */
+    const struct fake_messages messages = wait_until_synchronized(&f);
+    expect_leq(messages.n_began, 1 + 8 * (2 + (clock_boot_ms() - start_ms) / 100));
+    expect_eq(messages.n_ended, 0);
+    SET(f.edge, refuses_reports, LAPSE_OK);
+    WAIT_FOR(f.edge, f.edge->messages.n_ended == SESSIONS);
+    WAIT_FOR(&f.seen, f.seen.n_ends == 0);
+    lapse_guard_session_close(bystander, NULL);
+    end(&f);
+}
+
 Test(guard_exposures, a_rejected_session_report_is_not_repeated)
 {
     struct fixture f;

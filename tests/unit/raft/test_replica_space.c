@@ -1,6 +1,9 @@
 /* Tests full disks: which node leads, and whether writes that grant new access are accepted. */
 #include <stdio.h>
 
+#include "proto/policy/login.h"
+#include "proto/policy/policy.h"
+#include "raft/replica/replica_internal.h"
 #include "store/state/internal.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
@@ -110,5 +113,82 @@ Test(replica_space, a_full_disk_that_the_quorum_needs_accepts_only_revocations)
     fixture_start(dead);
     run_full(fixture, 1000, full, NULL);
     expect_eq(answer_to(fixture, leader, 12).code, LAPSE_OK);
+    fixture_free(fixture);
+}
+
+/* Returns whether a leader accepts the command into its log while its disk is full. */
+static bool may_use_reserve(const struct fixture_node *leader, struct command command)
+{
+    struct buf bytes;
+    struct command decoded;
+    struct lapse_error error;
+    buf_init(&bytes, LIMIT_COMMAND_BYTES);
+    expect(lapse_is_ok(command_encode(&command, &bytes)) && lapse_is_ok(command_decode(buf_slice(&bytes), &decoded)));
+    const lapse_result result = replica_admits(leader->replica, buf_slice(&bytes), &error);
+    buf_free(&bytes);
+    expect(lapse_is_ok(result) || strstr(error.message, "low on disk space") != NULL, "%s", error.message);
+    return lapse_is_ok(result);
+}
+
+static bool may_apply_policy(const struct fixture_node *leader, bool revoke_disallowed)
+{
+    struct slice all = slice_str("*");
+    struct policy_rule rule = {
+        .name = slice_str("all"), .requesters = {&all, 1}, .resources = {&all, 1}, .automatic = true};
+    const struct policy policy = {
+        .name = slice_str("p"), .rules = &rule, .n_rules = 1, .revoke_disallowed = revoke_disallowed};
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    expect(lapse_is_ok(policy_encode(&policy, &bytes)));
+    const bool may = may_use_reserve(
+        leader, (struct command){.type = COMMAND_APPLY_POLICY, .apply_policy.policy = buf_slice(&bytes)});
+    buf_free(&bytes);
+    return may;
+}
+
+static bool may_log_in(const struct fixture_node *leader, const char *subject)
+{
+    static const uint8_t key[LOGIN_KEY_BYTES] = {1};
+    const struct login login = {.key = slice_of(key, sizeof key),
+                                .subject = slice_str(subject),
+                                .issuer = slice_str("company"),
+                                .issuer_subject = slice_str("1234"),
+                                .until_ms = -60000};
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    expect(lapse_is_ok(login_encode(&login, &bytes)));
+    const bool may =
+        may_use_reserve(leader, (struct command){.type = COMMAND_LOG_IN, .log_in.login = buf_slice(&bytes)});
+    buf_free(&bytes);
+    return may;
+}
+
+Test(replica_space, G8_the_reserve_is_for_ending_access)
+{
+    static const enum command_type accepted[] = {
+        COMMAND_REVOKE,         COMMAND_REVOKE_MATCHING, COMMAND_OFFBOARD,
+        COMMAND_LOCK,           COMMAND_RECORD_RECEIPTS, COMMAND_REPORT_EXPOSURES,
+        COMMAND_REGISTER_POINT, COMMAND_ACTIVATE_POINT,  COMMAND_DEREGISTER_POINT};
+    static const enum command_type refused[] = {COMMAND_REQUEST,
+                                                COMMAND_REPORT_SESSION_START,
+                                                COMMAND_REPORT_SESSION_END,
+                                                COMMAND_RECORD_USE,
+                                                COMMAND_REPORT_PROBE_RESULT,
+                                                COMMAND_REPORT_STANDING_ACCESS,
+                                                COMMAND_RENEW_LOGIN,
+                                                COMMAND_UNLOCK};
+    struct fixture *fixture = three_with_a_past();
+    struct fixture_node *leader = fixture_leader(fixture);
+    run_full(fixture, 500, leader, fixture_follower(fixture));
+    for (size_t i = 0; i < ARRAY_LEN(accepted); i++)
+        expect(may_use_reserve(leader, (struct command){.type = accepted[i]}), "command %d", accepted[i]);
+    for (size_t i = 0; i < ARRAY_LEN(refused); i++)
+        expect_not(may_use_reserve(leader, (struct command){.type = refused[i]}), "command %d", refused[i]);
+    expect(may_use_reserve(leader, (struct command){.type = COMMAND_USE, .use.count = 0}));
+    expect_not(may_use_reserve(leader, (struct command){.type = COMMAND_USE, .use.count = 1}));
+    expect(may_apply_policy(leader, true));
+    expect_not(may_apply_policy(leader, false));
+    expect(may_log_in(leader, "user:operator"));
+    expect_not(may_log_in(leader, "user:dev1"));
     fixture_free(fixture);
 }
