@@ -322,6 +322,16 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'lapse_disk_full_in_seconds{instance="node1"}', values: 604800x9 604799x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseDiskFillingUp",alertstate="firing"})'
+        eval_time: 39m
+      - expr: 'count(ALERTS{alertname="LapseDiskFillingUp",alertstate="firing"})'
+        eval_time: 40m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'lapse_disk_low{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseDiskLow",alertstate="firing"})'

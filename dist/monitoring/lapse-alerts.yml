@@ -256,6 +256,14 @@ groups:
           summary: This node's disk is slow. Each write waits for the disks of a majority of nodes.
           runbook: docs/operations/alerts.md#lapsediskslow
 
+      - alert: LapseDiskFillingUp
+        expr: lapse_disk_full_in_seconds < 7 * 86400
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: At the current growth rate, this node's disk will be full within a week.
+          runbook: docs/operations/alerts.md#lapsediskfillingup
+
       - alert: LapseDiskLow
         expr: lapse_disk_low >= 1
         labels: {severity: warning}

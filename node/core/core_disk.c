@@ -2,6 +2,7 @@
  * never returns. The replica detects and handles both conditions (raft/replica/replica_disk.c and
  * raft/replica/replica_space.c). */
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "node/shared/metrics.h"
 
@@ -51,12 +52,37 @@ static bool has_cleared(int64_t *last_ms, int64_t now_ms)
     return has_changed;
 }
 
+#define HOUR_MS (INT64_C(3600) * 1000)
+#define DAY_MS (24 * HOUR_MS)
+/* The node warns once a day while its disk is predicted to be full within this time. */
+#define FORECAST_WARNING_MS (7 * DAY_MS)
+
+/* Predicts when the free space will fall below the size of a reserve, at which point the disk counts as full. */
+static void update_forecast(struct core *core, int64_t now_ms)
+{
+    const uint64_t free_bytes = log_free_bytes(core->log);
+    const int64_t reserve =
+        max_i64((int64_t)core->config.disk_reserve_bytes, (int64_t)core->config.audit_reserve_bytes);
+    disk_forecast_add(&core->disk_forecast, now_ms, free_bytes);
+    const int64_t full_in_ms =
+        disk_forecast_ms(&core->disk_forecast, (uint64_t)max_i64((int64_t)free_bytes - reserve, 0));
+    metric_set(METRIC_DISK_FULL_IN_MS, full_in_ms);
+    if (full_in_ms >= FORECAST_WARNING_MS || now_ms < core->disk_warning_due_ms)
+        return;
+    core->disk_warning_due_ms = now_ms + DAY_MS;
+    log_warn(
+        "this node's disk will be full within a week at the current growth rate: enlarge it, or limit the audit log",
+        LOG_STR("directory", core->config.data_dir), LOG_I64("hours", full_in_ms / HOUR_MS),
+        LOG_U64("free_bytes", free_bytes));
+}
+
 void core_space_check(struct core *core, bool low)
 {
     char full_nodes[REPLICA_SPACE_SIZE];
     int64_t now_ms = clock_boot_ms();
     replica_set_low_on_space(core->replica, low);
     bool are_disks_full = replica_short_of_space(core->replica, full_nodes, sizeof full_nodes);
+    update_forecast(core, now_ms);
     metric_set(METRIC_LOW_ON_SPACE, low);
     metric_set(METRIC_DISKS_FULL, are_disks_full);
     if (has_started(&core->low_ms, low, now_ms))

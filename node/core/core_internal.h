@@ -8,6 +8,7 @@
 #include "node/core/core.h"
 #include "node/core/core_health.h"
 #include "node/core/core_memory.h"
+#include "node/core/disk_forecast.h"
 #include "node/limits.h"
 #include "node/shared/renewal_gate.h"
 #include "node/shared/side_file.h"
@@ -134,7 +135,9 @@ struct core {
     int64_t low_ms;  /* core_disk.c: when this node's disk was last found full, or 0 if it is not full. */
     /* When the disks of a majority of the nodes were last found full, or 0 if they are not full. */
     int64_t disks_full_ms;
-    struct lapse_error fatal; /* The fatal error. Its code is LAPSE_OK if there is none. */
+    struct disk_forecast disk_forecast;
+    int64_t disk_warning_due_ms; /* The forecast is not logged again before this time. */
+    struct lapse_error fatal;    /* The fatal error. Its code is LAPSE_OK if there is none. */
 
     int64_t watchdog_us, watchdog_fed_us; /* The systemd watchdog. The interval is 0 if it is disabled. */
 

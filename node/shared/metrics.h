@@ -161,6 +161,8 @@
     X(METRIC_DISK_STALLED, gauge, "lapse_disk_stalled",                                                                \
       "1 while a stalled disk prevents this node from being ready or leading")                                         \
     X(METRIC_LOW_ON_SPACE, gauge, "lapse_disk_low", "1 while this node's free disk space is below its reserve")        \
+    X(METRIC_DISK_FULL_IN_MS, gauge_ms, "lapse_disk_full_in_seconds",                                                  \
+      "Time until this node's disk is full at the recent growth rate; at most 365 days")                               \
     X(METRIC_DISKS_FULL, gauge, "lapse_disks_full", "1 while most nodes' disks are full and new grants are refused")   \
     X(METRIC_MEMORY_MAX, gauge, "lapse_memory_max_bytes",                                                              \
       "Memory that this node may use under the lowest of its configured, cgroup and machine limits")                   \

@@ -2,7 +2,7 @@ unit_programs += {
   'node': [files(
     'audit/audit_fixture.c', 'audit/forgetful_disk.c', 'audit/test_audit.c', 'audit/test_audit_frame.c', 'audit/test_audit_heads.c', 'audit/test_audit_hostile.c',
     'audit/test_audit_power.c', 'audit/test_audit_query.c', 'leases/lease_fixture.c', 'leases/test_lease.c', 'leases/test_lease_frame.c',
-    'leases/test_lease_node.c', 'leases/test_lease_races.c', 'test_admission.c', 'test_diagnosis.c', 'test_expiry.c', 'test_forced_exit.c',
+    'leases/test_lease_node.c', 'leases/test_lease_races.c', 'test_admission.c', 'test_diagnosis.c', 'test_disk_forecast.c', 'test_expiry.c', 'test_forced_exit.c',
     'test_paced_queue.c', 'test_hook_chat.c', 'test_hook_deliver.c', 'test_hooks.c', 'test_mailbox.c', 'test_memory.c', 'test_oidc_line.c', 'test_refusals.c',
     'test_ring.c', 'test_scim.c', 'test_service_revoke.c', 'test_token.c') + store_fixture,
     [node_dep, jansson_dep]],
