@@ -208,6 +208,8 @@ static void submit_document(struct document *document)
 void documents_serve_evidence(struct exchange *exchange)
 {
     struct document *document = document_new(exchange, "evidence", NULL);
+    if (exchange_argument(exchange, "all-sessions") != NULL)
+        add_argument(document, "--all-sessions");
     add_argument(document, "--");
     add_argument(document, strrchr(exchange->path, '/') + 1);
     submit_document(document);

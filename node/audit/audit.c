@@ -223,8 +223,8 @@ void audit_job_init(struct audit_job *job, enum audit_op op)
 void audit_job_clear(struct audit_job *job)
 {
     buf_free(&job->response);
-    free(job->found);
-    job->found = NULL;
+    audit_evidence_free(job->evidence);
+    job->evidence = NULL;
 }
 
 bool audit_submit(struct audit *audit, struct audit_job *job)

@@ -117,7 +117,7 @@ uint64_t audit_head_revision(const struct audit *audit);
 enum audit_op {
     AUDIT_QUERY, /* `filter`, `cursor`, `page`, `descending` -> records, `more`, and the `cursor` of the rest */
     AUDIT_TAIL,  /* `filter`, `cursor` .. `last` -> records and heads. Waits for new ones, and advances `cursor`. */
-    /* `filter.grant`, `cursor` (0 at first) -> records and `more`. The last response ends with a signed head. */
+    /* `filter.grant` -> records and `more`. The last response ends with a signed head. */
     AUDIT_EVIDENCE,
     AUDIT_HEAD, /* -> a newly signed head, and the known keys of all nodes */
     AUDIT_CHECK /* `claim`, `seen`, `upto` -> `verdict` */
@@ -183,10 +183,9 @@ struct audit_job {
     /* TAIL: everything up to this revision was sent or, with OUT_OF_RANGE, is no longer retained. HEAD, EVIDENCE: the
      * revision of the signed head in the response. */
     uint64_t revision;
-    bool more; /* QUERY, EVIDENCE: more records follow, starting at `cursor`. */
+    bool more; /* QUERY, EVIDENCE: more records follow. For QUERY, they start at `cursor`. */
     /* Private. */
-    uint64_t *found; /* EVIDENCE: the revisions of the records that belong to the grant. */
-    uint32_t n_found;
+    struct audit_evidence *evidence; /* EVIDENCE: the progress of the job; NULL before its first response. */
     _Atomic(bool) abandoned;
     struct audit_job *next;
 };

@@ -6,7 +6,8 @@
  * - The activation of the grant that extends it.
  * - If it started a task: the task's records, which have its id, and all of the above for the task's other grants.
  *
- * These records are in the segments from the grant's request until TIMELINE_MS later. */
+ * These records are in the segments from the grant's request until TIMELINE_MS later. A grant can have any number
+ * of sessions, so the grants' own records are found and sent one segment at a time. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -22,24 +23,70 @@
  * the grant's duration and the review. */
 #define TIMELINE_MS (4 * LIMIT_DURATION_MS_MAX)
 
+struct revisions {
+    uint64_t *items;
+    uint32_t n, capacity;
+};
+
+struct audit_evidence {
+    struct grant_id *grants; /* The grant, and the other grants of its task. */
+    uint32_t n_grants, grants_capacity;
+    struct revisions related; /* The records that are not found by the ID of one of `grants`. */
+    struct revisions segment; /* All records to send from the current segment, in order. */
+    uint32_t n_sent;          /* Number of items of `segment` that were sent. */
+    uint64_t next, last;      /* The revisions that remain to be searched. */
+    uint64_t newest;          /* The newest revision when `related` was collected. Later records are not sent. */
+    uint64_t signed_revision; /* The revision of the last signed head that was sent. */
+};
+
 struct finding {
     struct audit_db *db;
     struct audit_job *job;
-    uint32_t capacity;
     const struct audit_gaps *tracker;
     uint64_t first, last; /* The range of revisions to search. */
     uint64_t barrier;     /* The last barrier whose records were added. Most grants of a task share one. */
 };
 
+void audit_evidence_free(struct audit_evidence *evidence)
+{
+    if (evidence == NULL)
+        return;
+    free(evidence->grants);
+    free(evidence->related.items);
+    free(evidence->segment.items);
+    free(evidence);
+}
+
+static void append_revision(struct revisions *revisions, uint64_t revision)
+{
+    ARRAY_GROW(revisions->items, revisions->n, revisions->capacity);
+    revisions->items[revisions->n++] = revision;
+}
+
+static lapse_result fail_too_many(struct audit_job *job, const char *what)
+{
+    return lapse_fail(&job->error, LAPSE_RESOURCE_EXHAUSTED,
+                      "the evidence has more than %u %s: read the records with `lapse audit query`",
+                      LIMIT_AUDIT_EVIDENCE, what);
+}
+
+/* Adds a related record. */
 static lapse_result add_revision(struct finding *finding, uint64_t revision)
 {
-    struct audit_job *job = finding->job;
-    if (job->n_found == LIMIT_AUDIT_EVIDENCE)
-        return lapse_fail(&job->error, LAPSE_RESOURCE_EXHAUSTED,
-                          "this grant has more than %u audit records: read them with `lapse audit query`",
-                          LIMIT_AUDIT_EVIDENCE);
-    ARRAY_GROW(job->found, job->n_found, finding->capacity);
-    job->found[job->n_found++] = revision;
+    struct revisions *related = &finding->job->evidence->related;
+    if (related->n == LIMIT_AUDIT_EVIDENCE)
+        return fail_too_many(finding->job, "records of revocations");
+    append_revision(related, revision);
+    return lapse_ok();
+}
+
+static lapse_result add_grant(struct audit_job *job, const uint8_t id[16])
+{
+    struct audit_evidence *evidence = job->evidence;
+    if (evidence->n_grants == LIMIT_AUDIT_EVIDENCE)
+        return fail_too_many(job, "grants");
+    ARRAY_GROW(evidence->grants, evidence->n_grants, evidence->grants_capacity);
+    memcpy(&evidence->grants[evidence->n_grants++], id, sizeof *evidence->grants);
     return lapse_ok();
 }
 
@@ -227,7 +274,7 @@ static lapse_result note_ending(struct finding *finding, const struct ending *en
     return lapse_is_ok(result) && barrier != 0 ? note_links(finding, barrier, barrier) : result;
 }
 
-/* Adds a grant's end and its cause. `own` means that the record of the end itself was already added. */
+/* Adds a grant's end and its cause. `own` means that the record of the end itself is found by the grant's ID. */
 static lapse_result note_end(struct finding *finding, const uint8_t grant[16], bool own, uint8_t parent[16],
                              bool *follows_parent)
 {
@@ -250,22 +297,25 @@ static int by_revision(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-static void sort_once(struct audit_job *job)
+static void sort_once(struct revisions *revisions)
 {
     uint32_t kept = 0;
-    if (job->n_found == 0)
+    if (revisions->n == 0)
         return;
-    qsort(job->found, job->n_found, sizeof *job->found, by_revision);
-    for (uint32_t i = 0; i < job->n_found; i++)
-        if (kept == 0 || job->found[i] != job->found[kept - 1])
-            job->found[kept++] = job->found[i];
-    job->n_found = kept;
+    qsort(revisions->items, revisions->n, sizeof *revisions->items, by_revision);
+    for (uint32_t i = 0; i < revisions->n; i++)
+        if (kept == 0 || revisions->items[i] != revisions->items[kept - 1])
+            revisions->items[kept++] = revisions->items[i];
+    revisions->n = kept;
 }
 
-static lapse_result record_owned_grant(struct finding *finding, const uint8_t grant[16])
+/* Sets `*exists` if the range of `finding` has a record of the job's grant. */
+static lapse_result find_any_record(struct finding *finding, bool *exists)
 {
-    const struct search search = {
-        .sql = "SELECT revision FROM %s WHERE grant_id = ?1", .grant = grant, .each = note_row};
+    const struct search search = {.sql = "SELECT 1 FROM %s WHERE grant_id = ?1 LIMIT 1",
+                                  .grant = finding->job->filter.grant,
+                                  .each = take_row,
+                                  .arg = exists};
     return search_all(finding, finding->first, &search);
 }
 
@@ -305,17 +355,12 @@ static lapse_result note_ends(struct finding *finding, const uint8_t first[16])
     return result;
 }
 
-struct task_grants {
-    struct grant_id *ids;
-    uint32_t n, capacity;
-};
-
 /* Collects a grant of the task. The row is checked, because two tasks may have the same link value, and because a
  * restricted caller (`viewer`) may see only its own grants. */
 static lapse_result take_task_grant(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
 {
-    struct task_grants *grants = arg;
-    const struct audit_job *job = finding->job;
+    (void)arg, (void)enough;
+    struct audit_job *job = finding->job;
     const struct slice event = sqlite_column_slice(row, 0), id = sqlite_column_slice(row, 1);
     struct audit_end request;
     struct grant_id task;
@@ -324,50 +369,83 @@ static lapse_result take_task_grant(struct finding *finding, struct sqlite3_stmt
         memcmp(&task, job->filter.grant, sizeof task) != 0 || memcmp(id.data, &task, sizeof task) == 0 ||
         (job->viewer.len > 0 && audit_owner_of(event, job->viewer) != AUDIT_OWN))
         return lapse_ok();
-    ARRAY_GROW(grants->ids, grants->n, grants->capacity);
-    memcpy(&grants->ids[grants->n++], id.data, sizeof task);
-    /* Stop at the limit. add_revision() then fails with an error that names the limit. */
-    *enough = grants->n == LIMIT_AUDIT_EVIDENCE;
-    return lapse_ok();
+    return add_grant(job, id.data);
 }
 
+/* Adds the other grants of the task that the job's grant has started, and their ends. */
 static lapse_result note_task(struct finding *finding)
 {
-    struct task_grants grants = {0};
+    const struct audit_evidence *evidence = finding->job->evidence;
     const struct search search = {
         .sql = "SELECT event, grant_id FROM records WHERE revision IN (SELECT revision FROM links WHERE id = ?1)",
         .number = audit_task_link(finding->job->filter.grant),
-        .each = take_task_grant,
-        .arg = &grants};
+        .each = take_task_grant};
     lapse_result result = search_all(finding, finding->first, &search);
-    for (uint32_t i = 0; i < grants.n && lapse_is_ok(result); i++) {
-        result = record_owned_grant(finding, grants.ids[i].bytes);
-        if (lapse_is_ok(result))
-            result = note_ends(finding, grants.ids[i].bytes);
-    }
-    free(grants.ids);
+    for (uint32_t i = 1; i < evidence->n_grants && lapse_is_ok(result); i++)
+        result = note_ends(finding, evidence->grants[i].bytes);
     return result;
 }
 
+/* Finds the grants and the related records. */
 static lapse_result find_all(struct finding *finding)
 {
-    bool owns = false;
+    struct audit_evidence *evidence = finding->job->evidence;
+    bool exists = false, owns = false;
+    evidence->next = finding->first > finding->tracker->oldest ? finding->first : finding->tracker->oldest;
+    evidence->last = finding->last;
+    evidence->newest = finding->tracker->newest;
     lapse_result result = check_begins(finding);
     if (lapse_is_ok(result))
-        result = record_owned_grant(finding, finding->job->filter.grant);
-    if (lapse_is_ok(result) && finding->job->n_found == 0)
+        result = find_any_record(finding, &exists);
+    if (lapse_is_ok(result) && !exists)
         return no_record(finding->job);
     if (lapse_is_ok(result))
         result = audit_owns_grant(finding->db, finding->tracker, finding->job, &owns);
     if (lapse_is_ok(result) && !owns)
         return no_record(finding->job);
+    if (lapse_is_ok(result))
+        result = add_grant(finding->job, finding->job->filter.grant);
     if (lapse_is_ok(result)) /* Add the activation of the grant that extends this grant. */
         result = note_links(finding, audit_extension_link(finding->job->filter.grant), finding->first);
     if (lapse_is_ok(result))
         result = note_ends(finding, finding->job->filter.grant);
     if (lapse_is_ok(result))
         result = note_task(finding);
-    sort_once(finding->job);
+    return result;
+}
+
+static lapse_result take_own_row(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
+{
+    struct audit_evidence *evidence = finding->job->evidence;
+    const uint64_t revision = sqlite_column_number(row, 0);
+    (void)arg, (void)enough;
+    if (revision <= evidence->newest)
+        append_revision(&evidence->segment, revision);
+    return lapse_ok();
+}
+
+/* Replaces `segment` with the records of the next segment. */
+static lapse_result find_in_next_segment(struct finding *finding)
+{
+    struct audit_evidence *evidence = finding->job->evidence;
+    lapse_result result = lapse_ok();
+    if (evidence->next < finding->tracker->oldest) /* The segment was removed after the job had started. */
+        return audit_fail_not_retained(finding->tracker, &finding->job->error);
+    finding->first = finding->last = evidence->next;
+    evidence->next = audit_db_last(finding->db, evidence->next) + 1;
+    evidence->segment.n = evidence->n_sent = 0;
+    for (uint32_t i = 0; i < evidence->n_grants && lapse_is_ok(result); i++) {
+        const struct search search = {.sql = "SELECT revision FROM %s WHERE grant_id = ?1",
+                                      .grant = evidence->grants[i].bytes,
+                                      .each = take_own_row};
+        result = search_all(finding, finding->first, &search);
+    }
+    for (uint32_t i = 0; i < evidence->related.n; i++) {
+        const uint64_t revision = evidence->related.items[i];
+        if (audit_db_last(finding->db, revision) + 1 == evidence->next && revision <= evidence->newest)
+            append_revision(&evidence->segment, revision);
+    }
+    sort_once(&evidence->segment);
     return result;
 }
 
@@ -402,26 +480,40 @@ static lapse_result put_proven(struct audit *audit, struct audit_db *db, const s
 {
     size_t before = job->response.len;
     lapse_result result = lapse_ok();
-    if (revision > tracker->oldest)
+    if (revision > tracker->oldest && revision - 1 != job->evidence->signed_revision)
         result = audit_put_head_of(audit, db, revision - 1, job);
     size_t at = job->response.len;
     if (lapse_is_ok(result))
         result = put_one(db, job, revision);
-    if (lapse_is_ok(result) && job->response.len > at)
+    if (lapse_is_ok(result) && job->response.len > at) {
+        job->evidence->signed_revision = revision;
         return audit_put_head_of(audit, db, revision, job);
+    }
     job->response.len = before; /* The viewer may not see the record. */
     return result;
 }
 
-static lapse_result put_found(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
-                              struct audit_job *job)
+static bool has_more(const struct audit_evidence *evidence)
 {
+    return evidence->n_sent < evidence->segment.n || evidence->next <= evidence->last;
+}
+
+/* Appends records until the response is full or the evidence is complete. */
+static lapse_result put_records(struct audit *audit, struct finding *finding)
+{
+    struct audit_job *job = finding->job;
+    struct audit_evidence *evidence = job->evidence;
     lapse_result result = lapse_ok();
-    while (lapse_is_ok(result) && job->cursor < job->n_found && job->response.len < AUDIT_PIECE_BYTES) {
-        uint64_t revision = job->found[job->cursor++];
-        if (revision < tracker->oldest) /* The record was removed after it was found. */
-            return audit_fail_not_retained(tracker, &job->error);
-        result = job->viewer.len > 0 ? put_proven(audit, db, tracker, job, revision) : put_one(db, job, revision);
+    while (lapse_is_ok(result) && has_more(evidence) && job->response.len < AUDIT_PIECE_BYTES) {
+        if (evidence->n_sent == evidence->segment.n) {
+            result = find_in_next_segment(finding);
+            continue;
+        }
+        const uint64_t revision = evidence->segment.items[evidence->n_sent++];
+        if (revision < finding->tracker->oldest) /* The record was removed after it was found. */
+            return audit_fail_not_retained(finding->tracker, &job->error);
+        result = job->viewer.len > 0 ? put_proven(audit, finding->db, finding->tracker, job, revision)
+                                     : put_one(finding->db, job, revision);
     }
     return result;
 }
@@ -444,14 +536,10 @@ static lapse_result find_span(struct finding *finding)
 {
     struct grant_id id;
     bool found = false;
-    const struct search search = {.sql = "SELECT 1 FROM %s WHERE grant_id = ?1 LIMIT 1",
-                                  .grant = finding->job->filter.grant,
-                                  .each = take_row,
-                                  .arg = &found};
     memcpy(&id, finding->job->filter.grant, sizeof id);
     lapse_result result = find_times(finding, id);
     if (lapse_is_ok(result))
-        result = search_all(finding, finding->first, &search);
+        result = find_any_record(finding, &found);
     if (!found) {
         finding->first = finding->tracker->oldest;
         finding->last = finding->tracker->newest;
@@ -490,13 +578,15 @@ lapse_result audit_evidence_run(struct audit *audit, struct audit_db *db, const 
     if (tracker->n_gaps > 0)
         return lapse_fail(&job->error, LAPSE_UNAVAILABLE,
                           "this node is fetching missing audit records from other nodes: use another node");
-    if (job->found == NULL)
+    if (job->evidence == NULL) {
+        job->evidence = mem_calloc(1, sizeof *job->evidence);
         result = find_span(&finding);
-    if (job->found == NULL && lapse_is_ok(result))
-        result = find_all(&finding);
+        if (lapse_is_ok(result))
+            result = find_all(&finding);
+    }
     if (lapse_is_ok(result))
-        result = put_found(audit, db, tracker, job);
-    job->more = job->cursor < job->n_found;
+        result = put_records(audit, &finding);
+    job->more = lapse_is_ok(result) && has_more(job->evidence);
     if (!lapse_is_ok(result) || job->more)
         return result;
     job->revision = audit_gaps_complete_revision(tracker);

@@ -273,6 +273,8 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
                             struct audit_job *job) LAPSE_MUST_USE;
 lapse_result audit_evidence_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                 struct audit_job *job) LAPSE_MUST_USE;
+/* Accepts NULL. */
+void audit_evidence_free(struct audit_evidence *evidence);
 lapse_result audit_head_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                             struct audit_job *job) LAPSE_MUST_USE;
 lapse_result audit_check_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,

@@ -15,7 +15,8 @@
 #define LIMIT_AUDIT_JOBS 1024u
 /* Maximum number of frames from peers that wait for the audit database. */
 #define LIMIT_AUDIT_FRAMES 64u
-/* Maximum number of audit records that are read for one grant. */
+/* Maximum number of grants in the evidence of one task, and separately of the records of their barriers. The number of
+ * a grant's own records, such as its sessions, is not limited. */
 #define LIMIT_AUDIT_EVIDENCE 100000u
 /* Maximum time for which one client's query may occupy the thread that reads the audit database. */
 #define LIMIT_AUDIT_STATEMENT_MS 2000u

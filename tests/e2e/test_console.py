@@ -253,6 +253,7 @@ class Calls(WithCluster):
         console = self.console("operator")
         for path in (
             f"/console/evidence/{grant.id}",
+            f"/console/evidence/{grant.id}?all-sessions=true",
             "/console/report?from=-1h",
             "/console/who?resource=db/prod/*&from=-1h",
         ):

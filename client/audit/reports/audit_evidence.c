@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/audit_evidence_internal.h"
 #include "client/audit/reports/calls.h"
@@ -20,7 +21,8 @@
 
 /* Maximum number of uses in the timeline. A grant may have a billion uses, so later uses are only counted. */
 #define USES_SHOWN 50
-#define ENTRIES_MAX 5000
+/* Maximum number of timeline entries of the kinds that can be repeated without limit, such as new tokens and locks. */
+#define REPEATABLE_ENTRIES_MAX 5000
 /* An expiry that was recorded at least this long after the deadline is shown as late. It is normally recorded within
  * milliseconds, unless the cluster was down. */
 #define LATE_RECORD_MS 1000
@@ -32,6 +34,7 @@ struct evidence *evidence_new(const char *grant_id, bool from_start)
     evidence->from_start = from_start;
     evidence->timeline = json_array();
     evidence->sessions = json_object();
+    evidence->summarized = json_object();
     evidence->barriers = json_object();
     evidence->receipts = json_array();
     evidence->exposures = exposure_trail_new();
@@ -45,15 +48,20 @@ struct evidence *evidence_new(const char *grant_id, bool from_start)
     return evidence;
 }
 
+void evidence_list_all_sessions(struct evidence *evidence)
+{
+    evidence->lists_all_sessions = true;
+}
+
 void evidence_free(struct evidence *evidence)
 {
     if (evidence == NULL)
         return;
-    json_t *const all[] = {evidence->grant,    evidence->timeline, evidence->sessions, evidence->barriers,
-                           evidence->receipts, evidence->points,   evidence->policies, evidence->review,
-                           evidence->end,      evidence->locks,    evidence->policy,   evidence->parents,
-                           evidence->advisory, evidence->leases,   evidence->named,    evidence->use,
-                           evidence->exposures};
+    json_t *const all[] = {evidence->grant,     evidence->timeline,  evidence->sessions, evidence->barriers,
+                           evidence->receipts,  evidence->points,    evidence->policies, evidence->review,
+                           evidence->end,       evidence->locks,     evidence->policy,   evidence->parents,
+                           evidence->advisory,  evidence->leases,    evidence->named,    evidence->use,
+                           evidence->exposures, evidence->summarized};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     task_timeline_free(evidence->task);
@@ -103,11 +111,17 @@ json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *ev
 static void add_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event,
                       const char *kind, const char *title, const char *detail)
 {
-    if (json_array_size(evidence->timeline) >= ENTRIES_MAX) {
-        evidence->n_omitted++;
-        return;
-    }
     json_array_append_new(evidence->timeline, evidence_entry(record, event, kind, title, detail));
+}
+
+/* Adds an entry of which a grant can have any number, unless there are too many already. */
+static void add_repeatable_entry(struct evidence *evidence, const struct lapse_audit_record *record,
+                                 const json_t *event, const char *kind, const char *title, const char *detail)
+{
+    if (++evidence->n_repeatable <= REPEATABLE_ENTRIES_MAX)
+        add_entry(evidence, record, event, kind, title, detail);
+    else
+        evidence->n_omitted++;
 }
 
 static const char *describe_actor(const json_t *event)
@@ -161,7 +175,8 @@ static void handle_use(struct evidence *evidence, const struct lapse_audit_recor
     if (!use_sum_add(evidence->use, event))
         return;
     snprintf(title, sizeof title, "First used at %s", audit_text(event, "use.point"));
-    add_entry(evidence, record, event, "access", title, audit_clock(audit_number(event, "use.first_ms"), clock));
+    add_repeatable_entry(evidence, record, event, "access", title,
+                         audit_clock(audit_number(event, "use.first_ms"), clock));
 }
 
 static bool scope_has(const json_t *scope, const char *resource)
@@ -258,7 +273,7 @@ static void handle_grant(struct evidence *evidence, const struct lapse_audit_rec
     } else if (strcmp(type, "EVENT_TOKEN_SET") == 0) {
         /* The requester may obtain the token, and can then act as the subject. */
         snprintf(title, sizeof title, "%s obtained the bearer token", audit_text(event, "actor"));
-        add_entry(evidence, record, event, "access", title, "");
+        add_repeatable_entry(evidence, record, event, "access", title, "");
     } else if (audit_number(event, "grant.ended_ms") != 0) {
         add_end_entry(evidence, record, event);
     } else {
@@ -282,24 +297,16 @@ static void add_termination_entry(struct evidence *evidence, const struct lapse_
     char title[512];
     snprintf(title, sizeof title, "%s requested the termination of a session at %s", audit_text(event, "actor"),
              audit_text(event, "session.point"));
-    add_entry(evidence, record, event, "access", title, audit_text(event, "session.reason"));
+    add_repeatable_entry(evidence, record, event, "access", title, audit_text(event, "session.reason"));
 }
 
-static void handle_session(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void add_session_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event,
+                              bool began)
 {
     const json_t *session = audit_member(event, "session");
-    bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0;
     const char *other = audit_text(session, "other_grant_id"), *failure = audit_text(session, "failure");
     const char *record_text = *failure != '\0' && *tool_call_outcome(session) == '\0' ? failure : call_detail(session);
-    char key[512], title[512], detail[1024];
-    /* Enforcement points choose their session IDs, so two points may use the same ID. */
-    snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
-    json_t *known = json_object_get(evidence->sessions, key);
-    if (began && known != NULL && audit_number(known, "started_ms") == audit_number(session, "started_ms")) {
-        /* A restarted enforcement point has reported the same session again. */
-        json_object_set_new(known, "reported_revision", json_integer((json_int_t)record->revision));
-        return;
-    }
+    char title[512], detail[1024];
     if (*tool_call_outcome(session) != '\0')
         snprintf(title, sizeof title, "A tool call %s at %s",
                  call_may_be_running(session) ? "received a cancellation request" : "ended",
@@ -316,8 +323,93 @@ static void handle_session(struct evidence *evidence, const struct lapse_audit_r
     snprintf(detail, sizeof detail, "%s%s%s", audit_text(session, "description"), *record_text == '\0' ? "" : "; ",
              record_text);
     add_entry(evidence, record, event, "access", title, detail);
+}
+
+/* client/enforce/db/proxy/statement_log.c writes session.record. */
+bool session_has_statements(const json_t *session)
+{
+    return strstr(audit_text(session, "record"), "statements=") != NULL;
+}
+
+bool session_has_incomplete_statements(const json_t *session)
+{
+    return strstr(audit_text(session, "record"), " incomplete") != NULL;
+}
+
+/* Returns true if the session has ended in time, and if no check would find fault with it. */
+static bool is_ordinary(const struct evidence *evidence, const json_t *session)
+{
+    /* An expiry may be recorded long after the deadline. */
+    const int64_t grant_end_ms =
+        evidence->end != NULL ? audit_number(evidence->end, "time_ms") : audit_number(evidence->grant, "deadline_ms");
+    return audit_number(session, "ended_ms") != 0 && *audit_text(session, "failure") == '\0' &&
+           !call_may_be_running(session) && !session_has_incomplete_statements(session) &&
+           session_end_late_ms(evidence->leases, session, grant_end_ms) == 0;
+}
+
+static void set_number(json_t *object, const char *name, int64_t value)
+{
+    json_object_set_new(object, name, json_integer(value));
+}
+
+static void summarize_session(struct evidence *evidence, const json_t *session)
+{
+    const char *point = audit_text(session, "point");
+    const int64_t started_ms = audit_number(session, "started_ms");
+    json_t *sum = json_object_get(evidence->summarized, point);
+    if (sum == NULL) {
+        sum = json_pack("{s:s, s:s, s:I}", "grant_id", evidence->id, "point", point, "started_ms",
+                        (json_int_t)started_ms);
+        json_object_set_new(evidence->summarized, point, sum);
+    }
+    set_number(sum, "started_ms", min_i64(audit_number(sum, "started_ms"), started_ms));
+    set_number(sum, "ended_ms", max_i64(audit_number(sum, "ended_ms"), audit_number(session, "ended_ms")));
+    set_number(sum, "sessions", audit_number(sum, "sessions") + 1);
+    set_number(sum, "tool_calls", audit_number(sum, "tool_calls") + (*tool_call_outcome(session) != '\0'));
+    set_number(sum, "with_statements", audit_number(sum, "with_statements") + session_has_statements(session));
+    if (*audit_text(session, "advisory") != '\0')
+        json_object_set(sum, "advisory", audit_member(session, "advisory"));
+}
+
+size_t evidence_sum_summarized(const struct evidence *evidence, const char *name)
+{
+    size_t total = 0;
+    const char *point;
+    json_t *sum;
+    json_object_foreach (evidence->summarized, point, sum)
+        total += (size_t)audit_number(sum, name);
+    return total;
+}
+
+/* Records the start or the end of a session. Only the first sessions get timeline entries. A later session is kept
+ * until it ends, and is then summarized if it is ordinary. */
+static void handle_session(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    const json_t *session = audit_member(event, "session");
+    const bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0;
+    char key[512];
+    /* Enforcement points choose their session IDs, so two points may use the same ID. */
+    snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
+    json_t *known = json_object_get(evidence->sessions, key);
+    if (began && known != NULL && audit_number(known, "started_ms") == audit_number(session, "started_ms")) {
+        /* A restarted enforcement point has reported the same session again. */
+        set_number(known, "reported_revision", (int64_t)record->revision);
+        return;
+    }
+    const bool is_listed = known != NULL
+                               ? json_is_true(audit_member(known, "is_listed"))
+                               : evidence->lists_all_sessions || evidence->n_listed < EVIDENCE_SESSIONS_LISTED;
+    evidence->n_listed += is_listed && known == NULL;
+    if (is_listed) {
+        add_session_entry(evidence, record, event, began);
+    } else if (is_ordinary(evidence, session)) {
+        summarize_session(evidence, session);
+        json_object_del(evidence->sessions, key);
+        return;
+    }
     json_t *copy = json_deep_copy(session);
-    json_object_set_new(copy, "reported_revision", json_integer((json_int_t)record->revision));
+    set_number(copy, "reported_revision", (int64_t)record->revision);
+    json_object_set_new(copy, "is_listed", json_boolean(is_listed));
     json_object_set_new(evidence->sessions, key, copy);
 }
 
@@ -474,7 +566,7 @@ static void handle_lock(struct evidence *evidence, const struct lapse_audit_reco
     snprintf(title, sizeof title, "%s: %s",
              strcmp(audit_text(event, "type"), "EVENT_UNLOCKED") == 0 ? "Unlocked" : "Locked",
              audit_text(lock, "name"));
-    add_entry(evidence, record, event, "lock", title, audit_text(lock, "reason"));
+    add_repeatable_entry(evidence, record, event, "lock", title, audit_text(lock, "reason"));
     json_array_append_new(evidence->locks, json_deep_copy(lock));
 }
 

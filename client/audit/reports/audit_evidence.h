@@ -3,8 +3,8 @@
  *
  *   records --evidence_add--> evidence --evidence_document--> JSON --evidence_layout--> text or HTML
  *
- * The document (lapse-audit(5)) has the members "grant" (its last state), "policy", "approvals", "sessions", "uses",
- * "use", "enforcement" (with the receipts), "exposures", "review", "timeline", "checks" (which evidence is present or
+ * The document (lapse-audit(5)) has the members "grant" (its last state), "policy", "approvals", "sessions",
+ * "summarized_sessions", "uses", "use", "enforcement" (with the receipts), "exposures", "review", "timeline", "checks" (which evidence is present or
  * missing), "complete" and "proof". It also has "task" if the grant started a task (task_timeline.h). */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_H
@@ -15,10 +15,15 @@
 #include "client/audit/reports/unused.h"
 #include "client/rpc.h"
 
+#define EVIDENCE_SESSIONS_LISTED 50
+
 struct evidence;
 
 /* Creates an empty collection. Set `from_start` if the records start at revision 1, so that none is missing. */
 struct evidence *evidence_new(const char *grant_id, bool from_start);
+/* Lists every session in the document. By default, the ordinary sessions after the first EVIDENCE_SESSIONS_LISTED of
+ * each grant are only summarized. Call it before evidence_add. */
+void evidence_list_all_sessions(struct evidence *evidence);
 /* Accepts NULL. */
 void evidence_free(struct evidence *evidence);
 /* Adds the next record in revision order, and ignores it if it does not concern the grant. It is an audit_record_cb. */

@@ -165,6 +165,7 @@ static const char *describe_termination(const json_t *exposure, char out[TERMINA
 static void check_sessions(struct checks *checks, const struct evidence *evidence)
 {
     int64_t ended_ms = audit_number(evidence->end, "time_ms"), allowed_ms = 0;
+    const size_t n = json_object_size(evidence->sessions) + evidence_sum_summarized(evidence, "sessions");
     size_t open = 0, late = 0, resolved = 0;
     const json_t *shown = NULL;
     const char *id;
@@ -182,18 +183,17 @@ static void check_sessions(struct checks *checks, const struct evidence *evidenc
         allowed_ms = may_ms > allowed_ms ? may_ms : allowed_ms;
     }
     snprintf(detail, sizeof detail,
-             "%zu session%s, %zu without a recorded end, %zu outlived the grant (a point has %s to terminate them)",
-             json_object_size(evidence->sessions), audit_plural((int64_t)json_object_size(evidence->sessions)), open,
-             late, audit_duration(allowed_ms, allowed));
+             "%zu session%s, %zu without a recorded end, %zu outlived the grant (a point has %s to terminate them)", n,
+             audit_plural((int64_t)n), open, late, audit_duration(allowed_ms, allowed));
     if (shown != NULL)
         snprintf(detail + strlen(detail), sizeof detail - strlen(detail), "; %zu at an absent point%s %s", resolved,
                  resolved == 1 ? ":" : ", of which one was", describe_termination(shown, text));
     check_add(checks, "Sessions",
-              json_object_size(evidence->sessions) == 0 ? "NOT_NEEDED"
-              : open == 0                               ? (exposure_is_attested(shown) ? "ATTESTED" : "PRESENT")
-              : evidence->end == NULL                   ? "OPEN"
-                                                        : "MISSING",
-              json_object_size(evidence->sessions) == 0 ? "no enforcement point reported a session" : detail);
+              n == 0                  ? "NOT_NEEDED"
+              : open == 0             ? (exposure_is_attested(shown) ? "ATTESTED" : "PRESENT")
+              : evidence->end == NULL ? "OPEN"
+                                      : "MISSING",
+              n == 0 ? "no enforcement point reported a session" : detail);
 }
 
 /* Returns true if the records have the resolution of the session's exposure. */
@@ -211,7 +211,7 @@ static bool is_resolved(const struct evidence *evidence, const json_t *session)
 /* Checks the tool calls. This also applies to an expired grant, which has no barrier. */
 static void check_calls(struct checks *checks, const struct evidence *evidence)
 {
-    struct call_sum sum = {0};
+    struct call_sum sum = {.ended = evidence_sum_summarized(evidence, "tool_calls")};
     const char *id;
     json_t *session;
     char detail[DETAIL];
@@ -220,6 +220,9 @@ static void check_calls(struct checks *checks, const struct evidence *evidence)
         call_sum_add(&sum, session);
         may_be_running |= call_may_be_running(session) && !is_resolved(evidence, session);
     }
+    json_object_foreach (evidence->summarized, id, session)
+        if (sum.advisory == NULL)
+            sum.advisory = json_string_value(audit_member(session, "advisory"));
     if (sum.ended + sum.cancel_requested > 0)
         check_add(checks, "Calls", may_be_running ? "NOT_ENDED" : "PRESENT", call_sum_text(&sum, detail));
     checks->not_ended |= may_be_running;
@@ -230,18 +233,16 @@ static void check_calls(struct checks *checks, const struct evidence *evidence)
     check_add(checks, "Gateway", "ADVISORY", detail);
 }
 
-/* Checks the sessions whose statements a proxy has logged. client/enforce/db/proxy/statement_log.c writes
- * session.record. */
+/* Checks the sessions whose statements a proxy has logged. */
 static void check_statements(struct checks *checks, const struct evidence *evidence)
 {
-    size_t written = 0, partly = 0;
+    size_t written = evidence_sum_summarized(evidence, "with_statements"), partly = 0;
     const char *id;
     json_t *session;
     char detail[DETAIL];
     json_object_foreach (evidence->sessions, id, session) {
-        const char *record = audit_text(session, "record");
-        written += strstr(record, "statements=") != NULL;
-        partly += strstr(record, " incomplete") != NULL;
+        written += session_has_statements(session);
+        partly += session_has_incomplete_statements(session);
     }
     if (written == 0)
         return;
@@ -444,6 +445,7 @@ static json_t *sessions_json(const struct evidence *evidence)
         const json_t *termination = find_termination(evidence, session);
         char text[TERMINATION_SIZE];
         json_object_del(copy, "reported_revision");
+        json_object_del(copy, "is_listed");
         if (termination != NULL)
             json_object_set_new(copy, "termination", json_string(describe_termination(termination, text)));
         int64_t late_ms = session_end_late_ms(evidence->leases, copy, ended_ms);
@@ -455,6 +457,15 @@ static json_t *sessions_json(const struct evidence *evidence)
             json_object_set_new(copy, "after_ms", json_integer(max_i64(0, audit_number(copy, "ended_ms") - ended_ms)));
         json_array_append_new(array, copy);
     }
+    return evidence_sorted(array, evidence_compare_sessions);
+}
+
+static json_t *summarized_sessions_json(const struct evidence *evidence)
+{
+    json_t *array = json_array(), *sum;
+    const char *point;
+    json_object_foreach (evidence->summarized, point, sum)
+        json_array_append_new(array, json_deep_copy(sum));
     return evidence_sorted(array, evidence_compare_sessions);
 }
 
@@ -580,6 +591,7 @@ json_t *evidence_document(const struct evidence *evidence, const struct evidence
                   "end", evidence->end == NULL ? json_null() : evidence->end, "locks", evidence->locks, "timeline",
                   timeline_json(evidence), "checks", checks.array, "proof", proof_json(proof));
     CHECK(document != NULL);
+    json_object_set_new(document, "summarized_sessions", summarized_sessions_json(evidence));
     json_object_set(document, "use", evidence->use);
     json_object_set_new(document, "exposures", exposures_json(evidence));
     if (evidence->task != NULL)

@@ -7,14 +7,20 @@
 struct evidence {
     char *id;
     bool from_start;
-    json_t *grant;      /* The grant as of its last record; NULL before the first record. */
-    json_t *timeline;   /* Entries in revision order. */
-    uint64_t n_omitted; /* Number of entries that were omitted from `timeline`. */
-    json_t *sessions;   /* The latest state of each session, by session ID and point. */
-    json_t *review;     /* The latest state of the review; NULL if there is none. */
-    json_t *end;        /* The grant's final event; NULL if it has not ended. */
-    json_t *policy;     /* The policy version that allowed the grant; NULL if it was not found. */
-    json_t *locks;      /* The locks that denied the grant. */
+    json_t *grant;         /* The grant as of its last record; NULL before the first record. */
+    json_t *timeline;      /* Entries in revision order. */
+    uint64_t n_repeatable; /* Number of entries of the kinds that can be repeated without limit. */
+    uint64_t n_omitted;    /* Number of those entries that were omitted from `timeline`. */
+    json_t *sessions;      /* The latest state of each session, by session ID and point. */
+    /* The sums of the sessions that are not in `sessions`, by point. Each has the members of a row of
+     * "summarized_sessions". */
+    json_t *summarized;
+    size_t n_listed; /* Number of sessions that have entries in `timeline`. */
+    bool lists_all_sessions;
+    json_t *review; /* The latest state of the review; NULL if there is none. */
+    json_t *end;    /* The grant's final event; NULL if it has not ended. */
+    json_t *policy; /* The policy version that allowed the grant; NULL if it was not found. */
+    json_t *locks;  /* The locks that denied the grant. */
     bool requested, activated;
     size_t approvals_seen;
     uint64_t uses_seen;
@@ -47,6 +53,11 @@ json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *ev
 /* Sorts `array` in place and returns it. As with qsort, `compare` receives pointers to the items. */
 json_t *evidence_sorted(json_t *array, int (*compare)(const void *, const void *));
 int evidence_compare_sessions(const void *a, const void *b);
+/* These functions return whether a proxy has logged the session's statements, and whether that log is incomplete. */
+bool session_has_statements(const json_t *session);
+bool session_has_incomplete_statements(const json_t *session);
+/* Returns the total of the member `name` in the rows of `summarized`. */
+size_t evidence_sum_summarized(const struct evidence *evidence, const char *name);
 
 /* --- audit_evidence_barrier.c --- */
 

@@ -108,6 +108,22 @@ static void add_sessions(struct layout *layout, const json_t *sessions)
     layout_titled_table(layout, BLOCK_SECTION, "Sessions", sessions, columns);
 }
 
+static void add_summarized_sessions(struct layout *layout, const json_t *document)
+{
+    static const struct field columns[] = {{"Grant", "grant_id"},
+                                           {"Enforcement point", "point"},
+                                           {"Sessions", "sessions", field_number},
+                                           {"First started", "started_ms", field_time},
+                                           {"Last ended", "ended_ms", field_time},
+                                           {0}};
+    if (layout_titled_table(layout, BLOCK_SECTION, "Further sessions", audit_member(document, "summarized_sessions"),
+                            columns))
+        layout_add(layout, BLOCK_PARAGRAPH,
+                   "All of these sessions ended in time and without a failure. To list them, run: lapse evidence %s "
+                   "--all-sessions",
+                   audit_text(document, "evidence"));
+}
+
 /* --- A task ------------------------------------------------------------------------------------------------------- */
 
 /* Formats a task's budget. The consumed amounts are known only when the task has ended. */
@@ -374,6 +390,7 @@ void evidence_layout(struct layout *layout, const json_t *document)
     add_verdict(layout, document);
     if (is_task) {
         add_task(layout, document);
+        add_summarized_sessions(layout, document);
         add_timeline(layout, document);
     } else {
         add_request(layout, audit_member(document, "grant"));
@@ -381,6 +398,7 @@ void evidence_layout(struct layout *layout, const json_t *document)
         add_use(layout, audit_member(document, "use"));
         add_timeline(layout, document);
         add_sessions(layout, audit_member(document, "sessions"));
+        add_summarized_sessions(layout, document);
     }
     add_receipts(layout, audit_member(document, "enforcement.receipts"));
     add_checks(layout, document);

@@ -96,6 +96,7 @@ static void add_grant(const struct evidence *first, const char *id)
 {
     struct task_timeline *timeline = first->task;
     struct evidence *grant = evidence_new(id, false);
+    grant->lists_all_sessions = first->lists_all_sessions;
     json_t **const own[] = {&grant->parents, &grant->points, &grant->leases, &grant->exposures};
     json_t *const shared[] = {first->parents, first->points, first->leases, first->exposures};
     for (size_t i = 0; i < ARRAY_LEN(own); i++) {
@@ -167,7 +168,7 @@ void task_timeline_add(struct evidence *first, const struct lapse_audit_record *
 
 struct joining {
     json_t *document;
-    json_t *grants, *timeline, *sessions;
+    json_t *grants, *timeline, *sessions, *summarized;
     json_t *seen; /* The enforcement entries and findings already added, which many grants have in common. */
     size_t faults;
     bool complete, not_ended;
@@ -214,9 +215,13 @@ static void join_timeline(struct joining *joining, const json_t *of_grant)
 static void join_grant(struct joining *joining, const json_t *of_grant)
 {
     const json_t *grant = audit_member(of_grant, "grant");
-    json_t *row = json_deep_copy(grant), *session;
-    size_t i;
-    json_object_set_new(row, "sessions", json_integer((json_int_t)json_array_size(audit_member(of_grant, "sessions"))));
+    json_t *row = json_deep_copy(grant), *session, *sum;
+    size_t i, n_sessions = json_array_size(audit_member(of_grant, "sessions"));
+    json_array_foreach (audit_member(of_grant, "summarized_sessions"), i, sum) {
+        n_sessions += (size_t)audit_number(sum, "sessions");
+        json_array_append(joining->summarized, sum);
+    }
+    json_object_set_new(row, "sessions", json_integer((json_int_t)n_sessions));
     json_array_append_new(joining->grants, row);
     json_array_foreach (audit_member(of_grant, "sessions"), i, session) {
         json_object_set(session, "subject", audit_member(grant, "subject"));
@@ -274,12 +279,14 @@ static void check_task(struct joining *joining, const struct task_timeline *time
     const bool ended = audit_number(timeline->task, "ended_ms") != 0;
     char detail[DETAIL];
     size_t i, live = 0;
-    json_t *grant, *session;
+    json_t *grant, *session, *sum;
     json_array_foreach (joining->grants, i, grant)
         live += audit_number(grant, "ended_ms") == 0;
     struct call_sum calls = {0};
     json_array_foreach (joining->sessions, i, session)
         call_sum_add(&calls, session);
+    json_array_foreach (joining->summarized, i, sum)
+        calls.ended += (size_t)audit_number(sum, "tool_calls");
     if (calls.ended + calls.cancel_requested > 0)
         add_check(joining, "Calls", calls.cancel_requested > 0 && joining->not_ended ? "NOT_ENDED" : "PRESENT",
                   call_sum_text(&calls, detail));
@@ -315,6 +322,7 @@ void task_timeline_extend(const struct task_timeline *timeline, const struct evi
                               .grants = json_array(),
                               .timeline = json_deep_copy(timeline->timeline),
                               .sessions = json_array(),
+                              .summarized = json_array(),
                               .seen = json_object(),
                               .complete = json_is_true(audit_member(document, "complete")),
                               .not_ended = json_is_true(audit_member(document, "not_ended"))};
@@ -341,6 +349,7 @@ void task_timeline_extend(const struct task_timeline *timeline, const struct evi
     json_object_set_new(document, "task", task);
     json_object_set_new(document, "timeline", evidence_sorted(joining.timeline, by_revision));
     json_object_set_new(document, "sessions", evidence_sorted(joining.sessions, evidence_compare_sessions));
+    json_object_set_new(document, "summarized_sessions", joining.summarized);
     json_object_set_new(document, "complete", json_boolean(joining.complete));
     json_object_set_new(document, "not_ended", json_boolean(joining.not_ended));
     json_decref(joining.seen);

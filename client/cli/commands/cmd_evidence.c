@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
@@ -19,9 +20,12 @@
  * for each record about the grant. That is faster than having a node sign each of the grant's records. */
 #define CHAIN_MIN 1000u
 #define CHAIN_PER_RECORD 200u
+/* Additional timeout for each record that a node signs individually. */
+#define SIGNED_RECORD_MS 2
 
 struct timeline {
     const char *grant_id;
+    bool lists_all_sessions;
     struct audit_source source;
     struct evidence *evidence; /* NULL until the first record arrives. */
     struct audit_proof proof;
@@ -35,8 +39,11 @@ struct timeline {
 static void add_record(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
     struct timeline *timeline = arg;
-    if (timeline->evidence == NULL)
+    if (timeline->evidence == NULL) {
         timeline->evidence = evidence_new(timeline->grant_id, record->revision == 1);
+        if (timeline->lists_all_sessions)
+            evidence_list_all_sessions(timeline->evidence);
+    }
     evidence_add(timeline->evidence, record, event);
     if (timeline->source.client == NULL && audit_member(event, "grant") == NULL && audit_member(event, "use") == NULL)
         unused_add_record(timeline->points, record);
@@ -61,6 +68,22 @@ static void add_streamed(void *arg, const struct lapse_audit_record *record)
         timeline->ended = record->revision;
     add_revision(timeline, record);
     json_decref(event);
+}
+
+/* Reads the grant's records without verifying them. Their number is not known in advance, so a stream that times out
+ * while it delivers records is repeated with the longest timeout. */
+static lapse_result read_unverified(struct timeline *timeline, struct lapse_error *error)
+{
+    static const struct lapse_audit_callbacks callbacks = {add_streamed, NULL};
+    const struct lapse_evidence_args args = {timeline->grant_id};
+    const struct audit_source *source = &timeline->source;
+    lapse_result result = lapse_audit_evidence(source->client, &args, source->timeout_ms, &callbacks, timeline, error);
+    if (result.code != LAPSE_DEADLINE_EXCEEDED || timeline->n == 0)
+        return result;
+    evidence_free(timeline->evidence);
+    timeline->evidence = NULL;
+    timeline->n = 0;
+    return lapse_audit_evidence(source->client, &args, LIMIT_CALL_MS, &callbacks, timeline, error);
 }
 
 static int compare_revisions(const void *a, const void *b)
@@ -118,11 +141,9 @@ static lapse_result add_exposures(struct timeline *timeline, struct evidence *st
  * record that they may read. */
 static lapse_result read_cluster(struct timeline *timeline, struct lapse_error *error)
 {
-    static const struct lapse_audit_callbacks callbacks = {add_streamed, NULL};
-    const struct lapse_evidence_args args = {timeline->grant_id};
     struct audit_source *source = &timeline->source;
     struct lapse_audit_head newest = {0};
-    lapse_result result = lapse_audit_evidence(source->client, &args, source->timeout_ms, &callbacks, timeline, error);
+    lapse_result result = read_unverified(timeline, error);
     if (lapse_is_ok(result) && timeline->evidence != NULL)
         result = lapse_audit_head(source->client, NULL, source->timeout_ms, &newest, error);
     if (!lapse_is_ok(result) || timeline->evidence == NULL)
@@ -132,7 +153,9 @@ static lapse_result read_cluster(struct timeline *timeline, struct lapse_error *
     const bool is_auditor =
         record_source_check(source->client, source->timeout_ms, first, error).code != LAPSE_PERMISSION_DENIED;
     const bool is_near = newest.head.revision - first <= CHAIN_MIN + CHAIN_PER_RECORD * timeline->n;
-    struct signed_records wanted = {source->client, source->timeout_ms, &newest, source->keys};
+    const int64_t signed_timeout_ms = source->timeout_ms + (is_auditor ? 0 : (int64_t)timeline->n * SIGNED_RECORD_MS);
+    struct signed_records wanted = {source->client, (uint32_t)min_i64(signed_timeout_ms, LIMIT_CALL_MS), &newest,
+                                    source->keys};
     timeline->evidence = NULL;
     if (is_auditor && (source->keys != NULL || is_near)) {
         source->from = first;
@@ -241,7 +264,8 @@ static int print_evidence(struct cli *cli, const struct timeline *timeline)
 
 static int cmd_evidence(struct cli *cli)
 {
-    struct timeline timeline = {.grant_id = cli->operands[0], .points = unused_new()};
+    struct timeline timeline = {
+        .grant_id = cli->operands[0], .lists_all_sessions = cli_given(cli, "all-sessions"), .points = unused_new()};
     struct lapse_error error;
     lapse_result result = record_flags_parse(cli, &timeline.source, &error);
     const bool is_listed = lapse_is_ok(result) && timeline.source.client != NULL && !cli_given(cli, "export") &&
@@ -269,7 +293,14 @@ static int cmd_evidence(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-static const struct cli_flag evidence_flags[] = {DOCUMENT_FLAG, EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
+static const struct cli_flag evidence_flags[] = {
+    {.name = "all-sessions", .kind = CLI_SWITCH, .help = "list every session instead of summarizing the ordinary ones"},
+    DOCUMENT_FLAG,
+    EXPORT_FLAG,
+    ARCHIVE_FLAG,
+    KEYS_FLAG,
+    END,
+};
 EXAMPLES(evidence_examples) = {
     {
         .what = "show the request, approvals, use and end of a grant",
@@ -296,6 +327,8 @@ const struct cli_command command_evidence = {
                "verification. For a task, which has the id of its first grant, it shows one timeline of all the "
                "task's grants. The timeline includes the AI agent, its responsible person, its login claims, each "
                "tool call, and the requests that were rejected or sent to manual approval.\n\n"
+               "The first 50 sessions of a grant are listed. Later sessions are checked as well, but are only counted "
+               "unless they have no recorded end, outlived the grant or have another finding.\n\n"
                "Auditors and operators may query every grant. Other users may query grants that they requested, are "
                "the subject of or are responsible for, even long after the grants have ended. With --keys, auditors "
                "also read and verify all intervening records, which proves that no record was omitted.\n\n"

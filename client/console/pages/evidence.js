@@ -20,7 +20,7 @@ const PERIODS = [
 export function Evidence({ path, query }) {
   if (path[1] === 'report') return html`<${Report} query=${query} />`;
   if (path[1] === 'campaign') return html`<${Campaign} name=${query.get('name') ?? ''} />`;
-  if (path[1]) return html`<${Timeline} grant=${path[1]} />`;
+  if (path[1]) return html`<${Timeline} grant=${path[1]} listsAll=${query.has('all-sessions')} />`;
   return html`
     <${PageHead} title="Evidence" lead="Search the tamper-evident audit log for the users who had access to a resource.">
       <a class="button" href=${link('evidence', 'report', { from: '-30d' })}>Report of the last 30 days</a>
@@ -127,10 +127,15 @@ const AccessRow = ({ grant, started_ms, ended_ms, live, use }) => html`
 
 // ---- Documents
 
-function Timeline({ grant }) {
-  const view = useDocument(`evidence/${encodeURIComponent(grant)}`, { format: 'html' });
+function Timeline({ grant, listsAll }) {
+  const all = { 'all-sessions': 'true' };
+  const view = useDocument(`evidence/${encodeURIComponent(grant)}`, { format: 'html', ...(listsAll && all) });
+  const isSummarized = !listsAll && view.content?.includes('--all-sessions');
   return html`
-    <${PageHead} title="Evidence" lead="The complete history of one grant or task, from verified audit records."><${Save} ...${view} name="evidence-${grant}.html" /><//>
+    <${PageHead} title="Evidence" lead="The complete history of one grant or task, from verified audit records.">
+      ${isSummarized && html`<a class="button" href=${link('evidence', grant, all)}>List all sessions</a>`}
+      <${Save} ...${view} name="evidence-${grant}.html" />
+    <//>
     <${Page} ...${view} title="Evidence" />`;
 }
 

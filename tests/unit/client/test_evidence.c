@@ -244,6 +244,87 @@ Test(evidence, a_point_cannot_end_the_session_of_another)
     evidence_free(evidence);
 }
 
+/* Adds the start of session `number` and, unless `ended_ms` is 0, its end. `name` and `value` are a further member of
+ * the end. */
+static void add_session(struct evidence *evidence, int number, json_int_t ended_ms, const char *name, const char *value)
+{
+    static const char form[] = "{s:s, s:{s:o, s:s, s:s, s:I, s:I, s:s}}";
+    const uint64_t revision = 10 + 2 * (uint64_t)number;
+    add_record(evidence, revision,
+               json_pack(form, "type", "EVENT_SESSION_STARTED", "session", "id", json_sprintf("%d", number), "point",
+                         "a", "grant_id", "g1", "started_ms", T0, "ended_ms", (json_int_t)0, "description", "GET /"));
+    if (ended_ms != 0)
+        add_record(evidence, revision + 1,
+                   json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", json_sprintf("%d", number), "point",
+                             "a", "grant_id", "g1", "started_ms", T0, "ended_ms", ended_ms, name, value));
+}
+
+/* Returns the evidence of a revoked grant with `n` ordinary tool calls. */
+static struct evidence *busy_grant(int n, bool lists_all)
+{
+    struct evidence *evidence = evidence_new("g1", true);
+    if (lists_all)
+        evidence_list_all_sessions(evidence);
+    add_record(evidence, 1, grant_event("EVENT_REQUESTED", ""));
+    for (int i = 0; i < n; i++)
+        add_session(evidence, i, T0 + 1, "tool_call_outcome", "TOOL_CALL_COMPLETED");
+    add_record(evidence, 10 + 2 * (uint64_t)n, grant_event("EVENT_REVOKED", "left"));
+    return evidence;
+}
+
+static void expect_check_detail(const json_t *document, const char *what, const char *detail)
+{
+    size_t i;
+    json_t *check;
+    bool is_found = false;
+    json_array_foreach (audit_member(document, "checks"), i, check)
+        is_found |= strcmp(audit_text(check, "what"), what) == 0 && strstr(audit_text(check, "detail"), detail) != NULL;
+    expect(is_found, "%s: %s", what, detail);
+}
+
+Test(evidence, G9_many_sessions_are_summarized_or_listed_and_the_end_is_always_shown)
+{
+    enum { SESSIONS = 2600 };
+    for (int lists_all = 0; lists_all < 2; lists_all++) {
+        const size_t listed = lists_all ? SESSIONS : EVIDENCE_SESSIONS_LISTED;
+        struct evidence *evidence = busy_grant(SESSIONS, lists_all);
+        json_t *document = evidence_document(evidence, &proof, T0);
+        const json_t *timeline = audit_member(document, "timeline");
+        const json_t *summary = json_array_get(audit_member(document, "summarized_sessions"), 0);
+        expect_eq(json_array_size(timeline), 2 + 2 * listed);
+        expect_str_eq(audit_text(json_array_get(timeline, 1 + 2 * listed), "title"), "Revoked by user:ops");
+        expect_eq(json_array_size(audit_member(document, "sessions")), listed);
+        expect_eq((size_t)audit_number(summary, "sessions"), SESSIONS - listed);
+        expect_check_status(document, "Timeline", "no such check");
+        expect_check_status(document, "Sessions", "PRESENT");
+        expect_check_detail(document, "Sessions", "2600 sessions, 0 without a recorded end, 0 outlived");
+        expect_check_detail(document, "Calls", "2600 calls have ended");
+        json_decref(document);
+        evidence_free(evidence);
+    }
+}
+
+Test(evidence, G9_a_summary_hides_no_finding)
+{
+    struct evidence *evidence = busy_grant(EVIDENCE_SESSIONS_LISTED, false);
+    add_session(evidence, 100, 0, NULL, NULL);
+    add_session(evidence, 101, T0 + 60000, "record", "");
+    add_session(evidence, 102, T0 + 1, "failure", "the backend is still running");
+    add_session(evidence, 103, T0 + 1, "tool_call_outcome", "TOOL_CALL_CANCEL_REQUESTED");
+    add_session(evidence, 104, T0 + 1, "record", "statements=3 incomplete");
+    add_session(evidence, 105, T0 + 1, "record", "statements=3");
+    add_session(evidence, 106, T0 + 1, "advisory", "the AI agent has the server's credentials");
+    json_t *document = evidence_document(evidence, &proof, T0);
+    expect_eq(json_array_size(audit_member(document, "sessions")), EVIDENCE_SESSIONS_LISTED + 5);
+    expect_check_detail(document, "Sessions", "57 sessions, 1 without a recorded end, 1 outlived");
+    expect_check_detail(document, "Statements", "logged for 2 sessions, incompletely for 1");
+    expect_check_status(document, "Sessions", "MISSING");
+    expect_check_status(document, "Calls", "NOT_ENDED");
+    expect_check_status(document, "Gateway", "ADVISORY");
+    json_decref(document);
+    evidence_free(evidence);
+}
+
 Test(evidence, reports_when_records_are_omitted)
 {
     struct evidence *evidence = evidence_new("g1", true);
@@ -252,6 +333,8 @@ Test(evidence, reports_when_records_are_omitted)
         add_record(evidence, revision, grant_event("EVENT_TOKEN_SET", ""));
     add_record(evidence, 5100, grant_event("EVENT_REVOKED", "left"));
     json_t *document = evidence_document(evidence, &proof, T0);
+    const json_t *timeline = audit_member(document, "timeline");
+    expect_str_eq(audit_text(json_array_get(timeline, json_array_size(timeline) - 1), "title"), "Revoked by user:ops");
     expect_check_status(document, "Timeline", "MISSING");
     expect(json_is_false(audit_member(document, "complete")));
     json_decref(document);

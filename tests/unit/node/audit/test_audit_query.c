@@ -2,9 +2,12 @@
 
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "base/clock.h"
 #include "base/wire.h"
+#include "node/audit/limits.h"
 #include "proto/lapse/v1/audit.pb.h"
+#include "store/store.h"
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -302,6 +305,42 @@ static uint64_t add_bulk_revocation(struct made_chain *chain)
     struct event_message began = {.type = 20, .bulk_revocation = &bulk};
     chain_add(chain, &began);
     return id;
+}
+
+Test(audit_query, evidence_has_any_number_of_sessions_and_then_the_end)
+{
+    static uint64_t got[16384];
+    struct audit_world *world = audit_world_new();
+    struct made_chain *chain = &world->chain;
+    const struct session session = {.grant = made_grant_id(50), .point = slice_str("web1")};
+    uint64_t last = chain->n;
+    world->segment_records = 16384;
+    add_event(chain, 50, 1, "user:dev1", 0);
+    while (chain->n <= LIMIT_AUDIT_EVIDENCE)
+        chain_add(chain, &(struct event_message){.type = STORE_EVENT_SESSION_ENDED, .session = &session});
+    add_event(chain, 50, STORE_EVENT_REVOKED, "user:dev1", 0);
+    const uint64_t revoked = chain->n;
+    add_event(chain, 51, 1, "user:dev2", 0);
+    audit_node_start(world, 0, 0);
+    for (uint64_t revision = 0; revision < chain->n;) {
+        revision = revision + 10000 < chain->n ? revision + 10000 : chain->n;
+        audit_node_tell(&world->nodes[0], revision);
+        AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).revision == revision);
+    }
+    struct audit_job job;
+    audit_job_init(&job, AUDIT_EVIDENCE);
+    job.up_to = chain->n;
+    memcpy(job.filter.grant, &session.grant, 16);
+    do {
+        audit_node_ask(&world->nodes[0], &job);
+        expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
+        const uint32_t n = collect_revisions(&job, got, ARRAY_LEN(got));
+        for (uint32_t i = 0; i < n; i++)
+            CHECK(got[i] == ++last);
+    } while (job.more);
+    expect_eq(last, revoked);
+    audit_job_clear(&job);
+    audit_world_free(world);
 }
 
 /* Earlier segments contain more bulk revocations than can run concurrently, all of the same person for the same reason.
