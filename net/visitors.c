@@ -5,10 +5,13 @@
 #include <sys/socket.h>
 
 #include "base/bytes.h"
+#include "net/peer_user.h"
 
 struct visitor {
     int socket;
     uint32_t network;
+    bool has_uid;
+    uid_t uid;
     struct visitor_pool *pool; /* NULL after the connection has been evicted. */
     TAILQ_ENTRY(visitor) entry;
 };
@@ -89,6 +92,15 @@ bool visitors_work(struct visitors *visitors, struct visitor *visitor)
 uint32_t visitor_network(const struct visitor *visitor)
 {
     return visitor->network;
+}
+
+bool visitor_find_user(struct visitor *visitor, uid_t *uid)
+{
+    if (!visitor->has_uid && !peer_user_find(visitor->socket, &visitor->uid))
+        return false;
+    visitor->has_uid = true;
+    *uid = visitor->uid;
+    return true;
 }
 
 bool visitor_is_there(const struct visitor *visitor)

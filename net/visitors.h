@@ -13,6 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
+#include <sys/types.h>
 
 #include "base/result.h"
 #include "net/peer_network.h"
@@ -48,6 +49,9 @@ void visitors_record_activity(struct visitors *visitors, struct visitor *visitor
 bool visitors_work(struct visitors *visitors, struct visitor *visitor) LAPSE_MUST_USE;
 /* Returns the hash that identifies the client's source network (net/peer_network.h). */
 uint32_t visitor_network(const struct visitor *visitor);
+/* Works like peer_user_find (net/peer_user.h), but queries the kernel only until it has identified the user, because
+ * the creator of a socket never changes. */
+bool visitor_find_user(struct visitor *visitor, uid_t *uid);
 /* Returns true if the client is still connected. */
 bool visitor_is_there(const struct visitor *visitor);
 void visitors_leave(struct visitors *visitors, struct visitor *visitor);

@@ -6,6 +6,8 @@
 #define LIMIT_AGENT_HEADERS 128u
 /* Maximum size of the body of a request to the agent. */
 #define LIMIT_AGENT_BODY (16u * 1024)
+/* Maximum number of parsed client certificates that the agent caches (about 400 bytes each). */
+#define LIMIT_AGENT_CERTIFICATES 4096u
 /* Maximum number of mappings in the agent's configuration. A mapping determines the grant that a request requires. */
 #define LIMIT_AGENT_MAPS 256u
 /* Maximum number of variables and literal strings in one template of the agent's request mappings. */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -407,6 +408,36 @@ Test(agent_http, local_users_may_send_checks_only_when_listed)
     config.http_callers = (struct agent_callers){.uids = {1001}, .n = 1};
     assert_says(ask_as(1001, question), "HTTP/1.1 200 ");
     assert_says(ask_as(33, question), "X-Lapse-Reason: FOREIGN_CALLER\r\n");
+}
+
+static const char *check_on(int fd)
+{
+    send_text(fd, "GET /auth HTTP/1.1\r\nHost: localhost\r\n" ASKED "\r\n");
+    const ssize_t n = recv(fd, reply, sizeof reply - 1, 0);
+    expect_gt(n, 0);
+    reply[n] = '\0';
+    return reply;
+}
+
+/* Identifying a caller needs a new socket, which the agent cannot open while the limit of open files is 0. */
+Test(agent_http, the_caller_is_identified_once_per_connection_and_each_request_is_decided)
+{
+    struct rlimit limit;
+    const int fd = connect_to_agent(agent_http_port(http));
+    send_text(fd, "HEAD /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    expect_gt(recv(fd, reply, sizeof reply, 0), 0);
+    const int identified = connect_to_agent(agent_http_port(http));
+    assert_says(check_on(identified), "X-Lapse-Reason: NO_GRANT\r\n");
+    fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
+    expect_eq(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    expect_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, limit.rlim_max}), 0);
+    const bool is_allowed = strstr(check_on(identified), "HTTP/1.1 200 ") != NULL;
+    (void)check_on(fd);
+    expect_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
+    expect(is_allowed);
+    assert_says(reply, "X-Lapse-Reason: FOREIGN_CALLER\r\n");
+    (void)close(fd);
+    (void)close(identified);
 }
 
 Test(agent_http, a_proxy_may_forward_the_client_origin_but_not_its_host)

@@ -408,20 +408,28 @@ static void escape_certificate(const char *text, char *out)
     *out = '\0';
 }
 
-Test(agent_map, the_client_certificate_identifies_the_subject)
+#define PEM_SIZE 8192
+
+/* Issues a certificate for `principal` and writes it to `escaped` as a proxy forwards it. */
+static void issue_certificate(const char *principal, char escaped[3 * PEM_SIZE])
 {
     struct lapse_error error;
-    static char dir[] = "/tmp/lapse-test-agent-XXXXXX", path[64], pem[8192], escaped[3 * sizeof pem], command[128];
+    char dir[] = "/tmp/lapse-test-agent-XXXXXX", path[64], pem[PEM_SIZE], command[128];
     expect_not_null(mkdtemp(dir));
-    (void)snprintf(path, sizeof path, "%s/dev1.pem", dir);
+    (void)snprintf(path, sizeof path, "%s/user.pem", dir);
     expect(lapse_is_ok(pki_init(dir, "example.org", 1, NULL, &error)), "%s", error.message);
-    expect(lapse_is_ok(
-        pki_issue(dir, &(struct pki_request){.principal = "user/dev1", .name = "dev1", .days = 1}, &error)));
+    expect(
+        lapse_is_ok(pki_issue(dir, &(struct pki_request){.principal = principal, .name = "user", .days = 1}, &error)));
     read_file(path, pem, sizeof pem);
     escape_certificate(pem, escaped);
     (void)snprintf(command, sizeof command, "rm -rf %s", dir);
     expect_eq(system(command), 0);
+}
 
+Test(agent_map, the_client_certificate_identifies_the_subject)
+{
+    static char escaped[3 * PEM_SIZE];
+    issue_certificate("user/dev1", escaped);
     add_map("all", "/*", "web/x");
     set_setting("all", "subject", "${client.certificate.spiffe-id}");
     ask_for("/x");
@@ -435,6 +443,31 @@ Test(agent_map, the_client_certificate_identifies_the_subject)
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
     request.certificate = slice_of(NULL, 0);
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
+}
+
+Test(agent_map, a_cached_certificate_is_never_mistaken_for_another)
+{
+    static char escaped[2][3 * PEM_SIZE], buffer[3 * PEM_SIZE];
+    static const char *const subjects[] = {"spiffe://example.org/user/dev1", "spiffe://example.org/user/dev2"};
+    struct agent_check_request first[2];
+    issue_certificate("user/dev1", escaped[0]);
+    issue_certificate("user/dev2", escaped[1]);
+    add_map("all", "/*", "web/x");
+    set_setting("all", "subject", "${client.certificate.spiffe-id}");
+    ask_for("/x");
+    /* A PEM parser skips the text before a certificate. Each input is used twice, and always has the same address. */
+    for (int i = 0; i < 1600; i++) {
+        const int user = i % 2;
+        (void)snprintf(buffer, sizeof buffer, "%04d%%0A%.8000s", i / 4, escaped[user]);
+        request.certificate = slice_str(buffer);
+        expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED, "%s", detail);
+        if (i < 2)
+            first[user] = question;
+        expect_str_eq(question.subject, subjects[user]);
+        expect_eq(memcmp(question.certificate_sha256, first[user].certificate_sha256, 32), 0);
+        expect_eq(memcmp(question.key_sha256, first[user].key_sha256, 32), 0);
+    }
+    expect_neq(memcmp(first[0].key_sha256, first[1].key_sha256, 32), 0);
 }
 
 Test(agent_map, the_peers_principal_is_presented_too)

@@ -2,8 +2,6 @@
 
 #include <unistd.h>
 
-#include "net/peer_user.h"
-
 /* The first user ID of human accounts: UID_MIN in login.defs(5) on Debian, Ubuntu and Red Hat. */
 #define FIRST_PERSON 1000
 
@@ -15,17 +13,16 @@ bool agent_callers_contain(const struct agent_callers *callers, uid_t uid)
     return callers->system && uid < FIRST_PERSON;
 }
 
-lapse_result agent_callers_check(const struct agent_callers *callers, int fd, struct lapse_error *error)
+lapse_result agent_callers_check(const struct agent_callers *callers, const uid_t *uid, struct lapse_error *error)
 {
-    uid_t uid;
-    if (!peer_user_find(fd, &uid))
+    if (uid == NULL)
         return lapse_fail(
             error, LAPSE_PERMISSION_DENIED,
             "cannot identify the calling user on this TCP port; configure the proxy to use a Unix socket");
-    if (uid == 0 || uid == geteuid() || agent_callers_contain(callers, uid))
+    if (*uid == 0 || agent_callers_contain(callers, *uid) || *uid == geteuid())
         return lapse_ok();
     return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                       "permission denied for uid %u; if that is your proxy or program, add %u to the `uids` setting, "
                       "or use a Unix socket",
-                      (unsigned)uid, (unsigned)uid);
+                      (unsigned)*uid, (unsigned)*uid);
 }

@@ -17,8 +17,10 @@ struct agent_callers {
 };
 
 bool agent_callers_contain(const struct agent_callers *callers, uid_t uid);
-/* Checks the user at the other end of the TCP connection `fd`. Root and this process's own user are always allowed,
- * because they control this process anyway. Returns PERMISSION_DENIED with the user ID and the next step. */
-lapse_result agent_callers_check(const struct agent_callers *callers, int fd, struct lapse_error *error) LAPSE_MUST_USE;
+/* Checks the user at the other end of a TCP connection. `uid` is NULL if the kernel could not identify the user. Root
+ * and this process's own user are always allowed, because they control this process anyway. Returns PERMISSION_DENIED
+ * with the user ID and the next step. */
+lapse_result agent_callers_check(const struct agent_callers *callers, const uid_t *uid,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

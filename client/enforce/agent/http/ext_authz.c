@@ -12,6 +12,7 @@
 #include "client/limits.h"
 #include "net/listen.h"
 #include "net/grpc/grpc_server.h"
+#include "net/peer_user.h"
 #include "net/tcp_stream.h"
 
 #define GRACE_MS 2000
@@ -146,8 +147,10 @@ static bool is_caller_allowed(struct ext_authz *owner, const struct stream *stre
 {
     struct lapse_error error;
     struct agent_response refused;
+    uid_t uid;
     if (ext_authz_port(owner) == 0 ||
-        lapse_is_ok(agent_callers_check(owner->callers, tcp_stream_socket(stream), &error)))
+        lapse_is_ok(
+            agent_callers_check(owner->callers, peer_user_find(tcp_stream_socket(stream), &uid) ? &uid : NULL, &error)))
         return true;
     agent_decide_foreign(owner->decider, &error, &refused);
     return false;

@@ -57,6 +57,7 @@ static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *co
 {
     struct lapse_error error;
     struct agent_response refused;
+    uid_t uid;
     const struct local_http_caller caller = {
         .host = http1_header(connection, MHD_HTTP_HEADER_HOST),
         .origin = by_proxy ? NULL : http1_header(connection, MHD_HTTP_HEADER_ORIGIN),
@@ -64,9 +65,8 @@ static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *co
     const struct agent_config *config = http->options.config;
     if (http->on_unix ||
         (lapse_is_ok(local_http_check(&caller, config->hosts, &error)) &&
-         lapse_is_ok(agent_callers_check(
-             &config->http_callers, MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
-             &error))))
+         lapse_is_ok(agent_callers_check(&config->http_callers,
+                                         visitor_find_user(http1_visitor(connection), &uid) ? &uid : NULL, &error))))
         return true;
     agent_decide_foreign(http->options.decider, &error, &refused);
     *sent = http_answer_auth(connection, &refused);

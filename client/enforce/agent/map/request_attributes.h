@@ -1,5 +1,5 @@
-/* Validates a proxy's description of a request and converts it to canonical form (struct request_attributes). These
- * functions are pure. */
+/* Validates a proxy's description of a request and converts it to canonical form (struct request_attributes). The
+ * results depend only on the arguments, and any thread may call these functions. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_MAP_REQUEST_ATTRIBUTES_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_MAP_REQUEST_ATTRIBUTES_H
 
