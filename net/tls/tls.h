@@ -84,10 +84,14 @@ struct tls_options {
     tls_opening_cb opening;
     bool foreign_clients;          /* Clients may omit ALPN and the certificate, in which case their principal is "". */
     uint32_t handshake_timeout_ms; /* 0 selects 5000. */
-    /* Timeout for resolving a name and for connecting to each of its addresses. 0 selects 1000. It is also the
-     * TCP_USER_TIMEOUT of an outgoing connection, so a server that is dead or stops reading is detected within this
-     * time. */
+    /* Timeout for resolving a name and for connecting to each of its addresses. 0 selects 1000. */
     uint32_t connect_timeout_ms;
+    /* Interval at which an unanswered connection attempt is duplicated on another socket, because the kernel
+     * retransmits a SYN only after a second. Earlier attempts continue. 0 disables the duplicates. */
+    uint32_t syn_interval_ms;
+    /* The TCP_USER_TIMEOUT of an outgoing connection, within which a server that is dead or stops reading is detected.
+     * 0 selects the connect timeout. */
+    uint32_t user_timeout_ms;
     /* The stream is closed if queued bytes make no progress for this long, or up to a quarter longer. 0 selects 10000.
      * It is also the TCP_USER_TIMEOUT of an accepted connection, and keepalive probes start after half of it. */
     uint32_t stall_timeout_ms;

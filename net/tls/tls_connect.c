@@ -2,8 +2,8 @@
  * then tried in parallel, as in RFC 8305: the next attempt starts after ATTEMPT_DELAY_MS, or as soon as an attempt
  * fails. The first socket that connects becomes the stream's socket, and the others are closed.
  *
- * The stream's phase deadline is the only timer. It ends the wait for the resolver, starts the next attempt, and
- * finally fails the stream when the last attempt has had the full connect timeout. */
+ * The stream's phase deadline is the only timer. It ends the wait for the resolver, starts the next attempt or a
+ * duplicate (tls_options.syn_interval_ms), and finally fails the stream when the last attempt has had the full connect timeout. */
 #include "net/tls/tls_internal.h"
 
 #include <errno.h>
@@ -16,13 +16,16 @@
 
 /* The Connection Attempt Delay that RFC 8305 recommends. */
 #define ATTEMPT_DELAY_MS 250u
+/* Maximum number of duplicate attempts in progress. A further duplicate replaces the oldest. */
+#define DUPLICATES_MAX 3u
 
 /* One connection attempt. Attempts and the wake-up handle are allocated separately from struct tls_dial, which may be
  * freed before libuv has closed their handles. */
 struct attempt {
     uv_poll_t poll; /* First member: free_handle frees the attempt through it. */
     int fd;
-    unsigned index; /* Index of the attempt's address in tls_dial.addresses. */
+    unsigned index;        /* Index of the attempt's address in tls_dial.addresses. */
+    struct attempt **slot; /* The element of tls_dial.attempts or tls_dial.duplicates that points to this attempt. */
 };
 
 struct tls_dial {
@@ -38,6 +41,9 @@ struct tls_dial {
     struct attempt *attempts[LIMIT_RESOLVER_ADDRESSES];
     unsigned started, failed, refused; /* Numbers of connection attempts that have started, failed and been refused. */
     const char *connected_address;     /* NULL until an attempt succeeds. */
+    struct attempt *duplicates[DUPLICATES_MAX];
+    unsigned n_duplicated;
+    uint64_t deadline_ms; /* The loop's time at which the latest attempt times out. */
 };
 
 static void start_next_attempt(struct tls_stream *stream);
@@ -68,18 +74,26 @@ int tls_dial_socket(const struct tls_dial *dial)
 }
 
 /* Stops polling the attempt's socket, and returns the socket. */
-static int detach_attempt(struct tls_dial *dial, struct attempt *attempt)
+static int detach_attempt(struct attempt *attempt)
 {
-    dial->attempts[attempt->index] = NULL;
+    *attempt->slot = NULL;
     uv_close((uv_handle_t *)&attempt->poll, free_handle);
     return attempt->fd;
+}
+
+/* Closes an attempt's socket. Accepts NULL. */
+static void cancel_attempt(struct attempt *attempt)
+{
+    if (attempt != NULL)
+        (void)close(detach_attempt(attempt));
 }
 
 static void cancel_attempts(struct tls_dial *dial)
 {
     for (unsigned i = 0; i < dial->started; i++)
-        if (dial->attempts[i] != NULL)
-            (void)close(detach_attempt(dial, dial->attempts[i]));
+        cancel_attempt(dial->attempts[i]);
+    for (unsigned i = 0; i < DUPLICATES_MAX; i++)
+        cancel_attempt(dial->duplicates[i]);
 }
 
 /* Returns the socket address with this index, and records it as the peer address for error messages. */
@@ -114,7 +128,7 @@ static int adopt_socket(struct tls_stream *stream, int fd)
     stream->handles++;
     const int status = uv_tcp_open(&stream->tcp, fd);
     if (status == 0)
-        tls_stream_tune(stream, stream->settings.stall_timeout_ms / 2, stream->settings.connect_timeout_ms);
+        tls_stream_tune(stream, stream->settings.stall_timeout_ms / 2, stream->settings.user_timeout_ms);
     return status;
 }
 
@@ -142,7 +156,7 @@ static void on_attempt_ready(uv_poll_t *poll, int status, int events)
     struct tls_stream *stream = poll->data;
     struct attempt *attempt = CONTAINER_OF(poll, struct attempt, poll);
     const unsigned index = attempt->index;
-    const int fd = detach_attempt(stream->dial, attempt);
+    const int fd = detach_attempt(attempt);
     int cause = 0;
     (void)events;
     if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &cause, &(socklen_t){sizeof cause}) != 0)
@@ -152,6 +166,11 @@ static void on_attempt_ready(uv_poll_t *poll, int status, int events)
         return;
     }
     (void)close(fd);
+    /* The failure of a duplicate is also the outcome of the original attempt, unless that has already failed. */
+    struct attempt **original = &stream->dial->attempts[index];
+    if (attempt->slot != original && *original == NULL)
+        return;
+    cancel_attempt(*original);
     fail_attempt(stream, index, cause != 0 ? uv_translate_sys_error(cause) : status);
 }
 
@@ -171,32 +190,70 @@ static int open_socket(const struct sockaddr_storage *address)
     return status;
 }
 
-static void start_next_attempt(struct tls_stream *stream)
+/* Starts an attempt at the address with this index, and stores it in `slot`. Returns libuv's status. */
+static int start_attempt(struct tls_stream *stream, unsigned index, struct attempt **slot)
 {
-    struct tls_dial *dial = stream->dial;
-    const unsigned index = dial->started++;
-    const uint32_t timeout_ms = stream->settings.connect_timeout_ms;
     const struct sockaddr_storage address = select_address(stream, index);
-    stream->state = TLS_CONNECTING;
-    tls_stream_set_deadline(stream,
-                            dial->started < dial->addresses.count ? MIN(ATTEMPT_DELAY_MS, timeout_ms) : timeout_ms);
     const int fd = open_socket(&address);
-    if (fd < 0) {
-        fail_attempt(stream, index, fd);
-        return;
-    }
+    if (fd < 0)
+        return fd;
     struct attempt *attempt = mem_alloc(sizeof *attempt);
-    *attempt = (struct attempt){.fd = fd, .index = index};
+    *attempt = (struct attempt){.fd = fd, .index = index, .slot = slot};
     const int status = uv_poll_init(stream->loop->loop, &attempt->poll, fd);
     if (status != 0) {
         free(attempt);
         (void)close(fd);
-        fail_attempt(stream, index, status);
-        return;
+        return status;
     }
     attempt->poll.data = stream;
-    dial->attempts[index] = attempt;
+    *slot = attempt;
     CHECK(uv_poll_start(&attempt->poll, UV_WRITABLE, on_attempt_ready) == 0);
+    return 0;
+}
+
+/* Sets the stream's timer to the next address, the next duplicate or the timeout. */
+static void schedule_next_step(struct tls_stream *stream)
+{
+    const struct tls_dial *dial = stream->dial;
+    const uint32_t left_ms = (uint32_t)(dial->deadline_ms - uv_now(stream->loop->loop));
+    const uint32_t step_ms =
+        dial->started < dial->addresses.count ? ATTEMPT_DELAY_MS : stream->settings.syn_interval_ms;
+    tls_stream_set_deadline(stream, step_ms == 0 ? left_ms : MIN(step_ms, left_ms));
+}
+
+static void start_next_attempt(struct tls_stream *stream)
+{
+    struct tls_dial *dial = stream->dial;
+    const unsigned index = dial->started++;
+    stream->state = TLS_CONNECTING;
+    uv_update_time(stream->loop->loop);
+    dial->deadline_ms = uv_now(stream->loop->loop) + stream->settings.connect_timeout_ms;
+    schedule_next_step(stream);
+    const int status = start_attempt(stream, index, &dial->attempts[index]);
+    if (status != 0)
+        fail_attempt(stream, index, status);
+}
+
+/* Returns the first attempt in progress at or after `index`, in cyclic order. There must be one. */
+static const struct attempt *find_attempt(const struct tls_dial *dial, unsigned index)
+{
+    while (dial->attempts[index % dial->started] == NULL)
+        index++;
+    return dial->attempts[index % dial->started];
+}
+
+static void duplicate_attempt(struct tls_stream *stream)
+{
+    struct tls_dial *dial = stream->dial;
+    const struct attempt *original = find_attempt(dial, dial->n_duplicated);
+    struct sockaddr_storage peer;
+    schedule_next_step(stream);
+    /* On a busy loop, the timer can fire after the socket has connected. */
+    if (getpeername(original->fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) == 0)
+        return;
+    struct attempt **slot = &dial->duplicates[dial->n_duplicated++ % DUPLICATES_MAX];
+    cancel_attempt(*slot);
+    (void)start_attempt(stream, original->index, slot); /* After a failure, the original attempt continues. */
 }
 
 /* ---- Resolving */
@@ -256,11 +313,10 @@ void tls_dial_timed_out(struct tls_stream *stream)
         finish_resolving(stream);
     } else if (dial->started < dial->addresses.count) {
         start_next_attempt(stream);
+    } else if (uv_now(stream->loop->loop) < dial->deadline_ms) {
+        duplicate_attempt(stream);
     } else {
-        unsigned oldest = 0;
-        while (dial->attempts[oldest] == NULL)
-            oldest++;
-        (void)select_address(stream, oldest);
+        (void)select_address(stream, find_attempt(dial, 0)->index);
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "connecting to %s timed out after %u ms", stream->peer.address,
                          stream->settings.connect_timeout_ms);
     }

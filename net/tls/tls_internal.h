@@ -41,7 +41,7 @@ struct tls_identity {
 struct tls_settings {
     char alpn[TLS_ALPN_MAX + 1];
     uint32_t handshake_timeout_ms;
-    uint32_t connect_timeout_ms;
+    uint32_t connect_timeout_ms, syn_interval_ms, user_timeout_ms;
     uint32_t stall_timeout_ms;
     uint32_t drain_timeout_ms;
     size_t send_max;
@@ -209,7 +209,7 @@ void tls_stream_set_deadline(struct tls_stream *stream, uint64_t delay_ms); /* A
 /* tls_socket.c */
 lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_options *options,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Sets the socket's TCP_NODELAY, keepalive and TCP_USER_TIMEOUT options. */
+/* Sets the socket's TCP_NODELAY, keepalive, retransmission and TCP_USER_TIMEOUT options. */
 void tls_stream_tune(struct tls_stream *stream, uint32_t probe_after_ms, uint32_t user_timeout_ms);
 void tls_address_print(const struct sockaddr *address, char *out, size_t size);
 

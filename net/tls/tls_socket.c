@@ -22,6 +22,7 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
     struct tls_settings filled = {
         .handshake_timeout_ms = or_default(options->handshake_timeout_ms, HANDSHAKE_TIMEOUT_MS),
         .connect_timeout_ms = or_default(options->connect_timeout_ms, CONNECT_TIMEOUT_MS),
+        .syn_interval_ms = options->syn_interval_ms,
         .stall_timeout_ms = or_default(options->stall_timeout_ms, STALL_TIMEOUT_MS),
         .drain_timeout_ms = options->drain_timeout_ms,
         .send_max = options->send_max == 0 ? LIMIT_STREAM_SEND : options->send_max,
@@ -32,6 +33,7 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
         .opening = options->opening,
         .foreign_clients = options->foreign_clients,
     };
+    filled.user_timeout_ms = or_default(options->user_timeout_ms, filled.connect_timeout_ms);
     struct slice alpn = slice_str(options->alpn);
     if (alpn.len == 0 || !slice_to_cstr(alpn, filled.alpn, sizeof filled.alpn))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the ALPN name must have 1 to %d bytes", TLS_ALPN_MAX);
@@ -47,8 +49,11 @@ void tls_stream_tune(struct tls_stream *stream, uint32_t probe_after_ms, uint32_
     /* Errors are ignored. Without these options the connection still works, but a dead peer is detected later. */
     (void)uv_tcp_nodelay(&stream->tcp, 1);
     (void)uv_tcp_keepalive(&stream->tcp, !stream->settings.owner_pings, idle_s == 0 ? 1 : idle_s);
-    if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0)
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof timeout);
+    if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) != 0)
+        return;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof timeout);
+    /* With fewer than four packets in flight, the first six retransmissions do not back off. */
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, &(int){1}, sizeof(int));
 }
 
 void tls_address_print(const struct sockaddr *address, char *out, size_t size)

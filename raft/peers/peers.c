@@ -29,6 +29,9 @@
 /* A connection that makes no progress for this long is considered dead, because heartbeats are sent every few
  * milliseconds. */
 #define STALL_MS 2000u
+/* Interval between the SYNs of a connection attempt. After a network interruption, the nodes must reconnect and elect a
+ * leader before the leases of the enforcement points expire. */
+#define SYN_INTERVAL_MS 100u
 /* Timeout for the TLS handshake and the Hello together. */
 #define HELLO_MS 10000u
 #define IDLE_CHECK_MS 1000u
@@ -371,6 +374,7 @@ static struct peers *peers_new(uv_loop_t *loop, const struct peers_options *opti
     peers->queue_max = options->queue_max == 0 ? QUEUE_MAX : options->queue_max;
     peers->retry_ms_max = options->retry_ms_max == 0 ? RETRY_MS_MAX : options->retry_ms_max;
     peers->tls = (struct tls_options){.alpn = ALPN,
+                                      .syn_interval_ms = SYN_INTERVAL_MS,
                                       .stall_timeout_ms = STALL_MS,
                                       .send_max = peers->queue_max,
                                       .pending_max = LIMIT_PENDING_CONNECTIONS,

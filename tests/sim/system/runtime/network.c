@@ -17,6 +17,7 @@
 #include "tests/sim/system/runtime/loop.h"
 
 #define RETRANSMIT_US (200 * MILLISECOND)
+#define RETRANSMIT_DOUBLINGS_MAX 5
 #define SOCKET_BUFFER_BYTES 65536u
 #define CONGESTED_SEGMENT_BYTES 1400
 #define CONGESTED_SEGMENT_US (4 * MILLISECOND)
@@ -61,9 +62,10 @@ struct socket {
     bool is_announced;        /* The accept or on_connected callback has run. */
     bool is_reading_paused, is_transmit_scheduled, is_drain_due;
     bool was_refused, has_sent_fin, has_received_fin;
-    bool is_gone;        /* The kernel has dropped the connection and answers with a reset. */
-    int64_t arrival_us;  /* Arrival time of the latest segment; later segments must not overtake it. */
-    int64_t progress_us; /* Last time at which the remote host acknowledged everything. */
+    uint32_t retransmissions; /* Number of consecutive transmissions that a partition has dropped. */
+    bool is_gone;             /* The kernel has dropped the connection and answers with a reset. */
+    int64_t arrival_us;       /* Arrival time of the latest segment; later segments must not overtake it. */
+    int64_t progress_us;      /* Last time at which the remote host acknowledged everything. */
 };
 
 /* Bytes in flight; an empty segment is the FIN. */
@@ -91,6 +93,13 @@ struct route *network_route(const struct host *from, const struct host *to)
 bool network_is_open(const struct host *from, const struct host *to)
 {
     return !from->is_powered_off && !to->is_powered_off && network_route(from, to)->partitions == 0;
+}
+
+void network_partition_all(const struct host *to, int change)
+{
+    for (uint32_t i = 0; i < HOSTS_MAX; i++)
+        for (uint32_t k = 0; k < HOSTS_MAX; k++)
+            network.routes[i][k].partitions += i != k && (to == NULL || to->index == k) ? change : 0;
 }
 
 void network_set_distance(int64_t distance_us)
@@ -190,15 +199,22 @@ static void schedule_transmit(struct socket *socket, int64_t delay_us)
     socket->is_transmit_scheduled = true;
 }
 
-/* Sends one segment if the route and the receiver's window allow it. Otherwise check_connection retries. */
+/* Sends one segment if the route and the receiver's window allow it. check_connection retries after a full window. */
 static void transmit_segment(void *arg, uint64_t tag)
 {
     struct socket *socket = arg;
     const struct host *host = socket->process->host;
     socket->is_transmit_scheduled = false;
-    if (socket->is_gone || socket->remote == NULL || !network_is_open(host, socket->remote_host) ||
+    if (socket->is_gone || socket->remote == NULL || socket->has_sent_fin ||
         socket->remote->unread.len >= SOCKET_BUFFER_BYTES)
         return;
+    if (!network_is_open(host, socket->remote_host)) {
+        const int64_t timeout_us = RETRANSMIT_US + 2 * draw_latency_us(host, socket->remote_host);
+        if (socket->unsent.len > 0)
+            schedule_transmit(socket, timeout_us << min_i64(socket->retransmissions++, RETRANSMIT_DOUBLINGS_MAX));
+        return;
+    }
+    socket->retransmissions = 0;
     const bool is_congested = network_route(host, socket->remote_host)->congestions > 0;
     int64_t len = min_i64((int64_t)socket->unsent.len, is_congested ? CONGESTED_SEGMENT_BYTES : network.segment_bytes);
     if (len > 1 && sim_chance(10))
@@ -223,7 +239,7 @@ static void check_connection(void *arg, uint64_t tag)
         return;
     const struct host *host = socket->process->host;
     const struct tls_options *options = &socket->options;
-    const int64_t timeout_ms = socket->listener != NULL ? options->stall_timeout_ms : options->connect_timeout_ms;
+    const int64_t timeout_ms = socket->listener != NULL ? options->stall_timeout_ms : options->user_timeout_ms;
     const int64_t probe_after_ms = socket->unsent.len > 0 ? 0 : options->stall_timeout_ms / 2;
     const int64_t silence_ms = (sim_now_us() - socket->progress_us) / MILLISECOND;
     const bool is_reachable = network_is_open(host, socket->remote_host) && network_is_open(socket->remote_host, host);
@@ -396,6 +412,8 @@ static struct socket *create_socket(uv_loop_t *loop, const struct tls_identity *
                               .remote_host = remote_host};
     socket->options.handshake_timeout_ms = options->handshake_timeout_ms != 0 ? options->handshake_timeout_ms : 5000;
     socket->options.connect_timeout_ms = options->connect_timeout_ms != 0 ? options->connect_timeout_ms : 1000;
+    if (options->user_timeout_ms == 0)
+        socket->options.user_timeout_ms = socket->options.connect_timeout_ms;
     socket->options.stall_timeout_ms = options->stall_timeout_ms != 0 ? options->stall_timeout_ms : 10000;
     socket->options.send_max = options->send_max != 0 ? options->send_max : 8u << 20;
     buf_init(&socket->unsent, SIZE_MAX);
@@ -418,7 +436,7 @@ static void begin_handshake(struct socket *socket)
     notify_process(socket);
 }
 
-/* Runs one round trip after tls_connect. The kernel accepts connections for a paused process, too. */
+/* Runs one round trip after a SYN. The kernel accepts connections for a paused process, too. */
 static void complete_connect(void *arg, uint64_t tag)
 {
     struct socket *client = arg;
@@ -446,16 +464,28 @@ static void complete_connect(void *arg, uint64_t tag)
     begin_handshake(client);
 }
 
+static void send_syn(void *arg, uint64_t tag)
+{
+    struct socket *socket = arg;
+    const struct host *from = socket->process->host, *to = socket->remote_host;
+    if (socket->state != SOCKET_CONNECTING)
+        return;
+    if (network_is_open(from, to))
+        sim_after(2 * draw_latency_us(from, to), complete_connect, socket, 0);
+    if (socket->options.syn_interval_ms != 0)
+        sim_after(socket->options.syn_interval_ms * MILLISECOND, send_syn, socket, 0);
+}
+
 lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const char *expect,
                          struct tls_identity *identity, const struct tls_options *options,
                          struct stream_handler handler, void *owner, struct stream **stream, struct lapse_error *error)
 {
-    struct host *from = process_current()->host, *to = host_find(host);
+    struct host *to = host_find(host);
     CHECK(to != NULL);
     struct socket *socket = create_socket(loop, identity, options, to);
     socket->remote_port = port;
     stream_set_handler(&socket->stream, handler, owner);
-    sim_after(2 * draw_latency_us(from, to), complete_connect, socket, 0);
+    send_syn(socket, 0);
     sim_after(socket->options.connect_timeout_ms * MILLISECOND, expire_state, socket, SOCKET_CONNECTING);
     *stream = &socket->stream;
     return lapse_ok();

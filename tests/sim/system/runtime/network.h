@@ -1,7 +1,7 @@
 /* Simulated connections behind the interface of net/tls/tls.h, whose functions network.c defines.
  *
  * A connection behaves like TCP: bytes arrive in order and in arbitrary pieces, wait during a partition, and are lost
- * only together with the connection. Timeouts, resets and refusals follow struct tls_options. There is no encryption;
+ * only together with the connection. Retransmissions back off exponentially. Timeouts, resets and refusals follow struct tls_options. There is no encryption;
  * the path of a certificate file is taken as the principal that the certificate would name. For a login, the path
  * of the key file is the key in the format of OPENSSL_buf2hexstr. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_RUNTIME_NETWORK_H
@@ -27,6 +27,8 @@ bool network_is_open(const struct host *from, const struct host *to);
 void network_set_distance(int64_t distance_us);
 /* Sets the largest number of bytes that arrive together. Must be called before the first connection. */
 void network_set_segment_size(int64_t bytes);
+/* Adds `change` to the partitions of all routes from other hosts to `to`, or to every host if `to` is NULL. */
+void network_partition_all(const struct host *to, int change);
 /* Resets all connections of a host, as a firewall does that has lost its state. */
 void network_reset_connections(const struct host *host);
 
