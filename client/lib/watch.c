@@ -19,7 +19,7 @@
  * A message may have been buffered for any length of time, so its arrival does not prove that the watch is fresh. The
  * watch therefore reads *checkpoints*. A checkpoint is the revision that a linearizable read returns, and the local
  * time at which that read was sent. Once the position reaches the revision, every event that was committed before that
- * time has been delivered. A stale watch keeps its stream, so that it can catch up. */
+ * time has been delivered. A stale watch gets some time to catch up, and then resumes at another node. */
 #include "client/lib/watch.h"
 
 #include <inttypes.h>
@@ -38,6 +38,10 @@
 #define SILENCES_MAX 3 /* The stream times out after this many intervals of progress_ms without a message. */
 /* Time that a checkpoint may take to be read and reached, in addition to the wait for the next progress message. */
 #define CHECKPOINT_MARGIN_MS 2000
+/* Time for which a stale watch stays at its node. It doubles with each change of the node until the watch is fresh,
+ * because the cause may be the watch's own link or its reader. */
+#define CATCH_UP_MS 2000ll
+#define CATCH_UP_DOUBLINGS_MAX 5
 
 #define WATCH_PATH "/lapse.v1.Grants/Watch"
 /* Every role may call Preview. Unlike List, it ignores the option `stale`. Unlike Check, it records no refusal. */
@@ -85,6 +89,8 @@ struct lapse_watch {
     int64_t verified_ms;          /* All events that were committed before this local time have been delivered. */
     int64_t positioned_ms;        /* When the current stream first had a position; 0 until then. */
     bool is_stale;
+    int64_t stale_ms;     /* When the watch last became stale. */
+    uint32_t stale_moves; /* How often the watch has changed its node since then. */
 };
 
 static void watch_unref(struct lapse_watch *watch)
@@ -141,6 +147,16 @@ static int64_t stale_from_ms(const struct lapse_watch *watch)
     return max_i64(watch->verified_ms, watch->positioned_ms) + stale_age_ms(watch);
 }
 
+/* Returns the local time at which a stale watch leaves its node, or INT64_MAX if it stays. A snapshot would restart at
+ * another node. */
+static int64_t leave_from_ms(const struct lapse_watch *watch)
+{
+    if (!watch->is_stale || watch->positioned_ms == 0 || watch->in_snapshot || !link_has_others(watch->client->link))
+        return INT64_MAX;
+    return max_i64(watch->stale_ms, watch->positioned_ms) +
+           (CATCH_UP_MS << min_i64(watch->stale_moves, CATCH_UP_DOUBLINGS_MAX));
+}
+
 static void report_stale(struct lapse_watch *watch)
 {
     char message[LINK_ENDPOINT_SIZE + 160];
@@ -165,6 +181,8 @@ static void update_freshness(struct lapse_watch *watch)
         report_status(watch, true, "");
     } else if (clock_boot_ms() >= stale_from_ms(watch)) {
         watch->is_stale = true;
+        watch->stale_ms = clock_boot_ms();
+        watch->stale_moves = 0;
         report_stale(watch);
     }
 }
@@ -483,7 +501,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     client_process_queue(client);
 }
 
-/* Reports a stale watch, and cancels the stream if no message has arrived within the timeout. A frozen node cannot
+/* Reports a stale watch, and cancels the stream if the watch stays stale or no message has arrived within the timeout. A frozen node cannot
  * close the stream itself, and a proxy in front of it may keep the connection alive. */
 static void check_timeouts(uv_timer_t *timer)
 {
@@ -493,7 +511,13 @@ static void check_timeouts(uv_timer_t *timer)
     if (remaining_ms > 0) {
         if (is_streaming(watch) && watch->created)
             update_freshness(watch);
-        const int64_t delay_ms = min_i64(remaining_ms, max_i64(stale_from_ms(watch) - clock_boot_ms(), 1));
+        if (is_streaming(watch) && clock_boot_ms() >= leave_from_ms(watch)) {
+            watch->stale_moves++;
+            cancel_stream(watch, "the watch is stale and has not caught up");
+            return;
+        }
+        const int64_t due_ms = min_i64(stale_from_ms(watch), leave_from_ms(watch));
+        const int64_t delay_ms = min_i64(remaining_ms, max_i64(due_ms - clock_boot_ms(), 1));
         CHECK(uv_timer_start(timer, check_timeouts, (uint64_t)delay_ms, 0) == 0);
         return;
     }

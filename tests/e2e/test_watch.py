@@ -516,6 +516,13 @@ class SlowLinks(unittest.TestCase):
         self.assertEqual(command.log().count("REQUESTED"), control.log().count("REQUESTED"))
         self.assertNotIn("stale", control.log())
 
+    def test_G7_fresh_a_stale_command_resumes_at_another_node(self):
+        # Without --endpoints, the command discovers the other nodes.
+        command = self.start("command", [self.slow], LAPSE, "watch", "--progress")
+        eventually("the command watches", lambda: "-- at" in command.log())
+        self.slow.rate = 1000
+        self.emit_events_until("the command catches up", lambda: "has caught up" in command.log(), 0.2)
+
     def test_G7_fresh_the_example_denies_access_on_a_slow_link(self):
         self.cluster.request_active(resource=self.RESOURCE)
         control, example = self.start_example("control", self.fast), self.start_example("example", self.slow)

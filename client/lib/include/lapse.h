@@ -275,7 +275,7 @@ struct lapse_watch_callbacks {
  * must stay valid until on_end. Release `*watch` with lapse_watch_stop. This function may be called from a callback.
  *
  * The watch moves to another node when its node has no quorum, lags by more than 2 s, fails the keepalive, or sends no
- * message for three times `progress_ms`. It resumes after the last delivered event, so no event is lost or duplicated.
+ * message for three times `progress_ms`, and when the watch stays stale for 2 s. It resumes after the last delivered event, so no event is lost or duplicated.
  * If the cluster no longer has those events, on_resync and a snapshot follow. on_status reports each such failure, and
  * also RESOURCE_EXHAUSTED, after which the watch retries.
  *
