@@ -219,6 +219,13 @@ static bool on_link_move(void *arg, int64_t trip_us, const char *why)
     return true;
 }
 
+static void on_link_hedge(void *arg, struct link_connection *connection)
+{
+    struct lapse_client *client = arg;
+    if (client->on_hedge != NULL && !client->ending)
+        client->on_hedge(client->on_move_arg, connection);
+}
+
 static void on_link_membership(void *arg)
 {
     struct lapse_client *client = arg;
@@ -250,8 +257,8 @@ static void on_link_closed(void *arg)
     uv_close((uv_handle_t *)&client->timer, on_timer_closed);
 }
 
-static const struct link_handler link_handler = {on_link_ready, on_link_failure,    on_link_wanted_ms,
-                                                 on_link_move,  on_link_membership, on_link_closed};
+static const struct link_handler link_handler = {on_link_ready, on_link_failure,    on_link_wanted_ms, on_link_move,
+                                                 on_link_hedge, on_link_membership, on_link_closed};
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 

@@ -74,7 +74,9 @@ struct lapse_client {
     void *on_call_end_arg;
     /* Accepts or rejects a move to another node, like link_handler.on_move. Only a guard's client sets it. */
     bool (*on_move)(void *arg, int64_t trip_us, const char *why);
-    void *on_move_arg;
+    /* Starts an attempt on a further connection, like link_handler.on_hedge. Only a guard's client sets it. */
+    void (*on_hedge)(void *arg, struct link_connection *connection);
+    void *on_move_arg; /* The argument of on_move and on_hedge. */
     /* Runs when a node has reported the cluster's membership; may be NULL. Set it before the first call. */
     void (*on_membership)(void *arg);
     void *on_membership_arg;

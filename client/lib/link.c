@@ -13,7 +13,15 @@
 #include "net/resolver.h"
 #include "proto/api/metadata.h"
 
-#define HANDSHAKE_TIMEOUT_MS 5000
+/* The handshake timeout doubles after each timeout, so that a client of overloaded nodes keeps its turn. */
+#define HANDSHAKE_TIMEOUT_MS 5000u
+#define HANDSHAKE_DOUBLINGS_MAX 2
+/* The retry budget limits hedges, and handshakes after which the node has closed the connection without serving it. It
+ * allows a burst of BUDGET_HANDSHAKES, and then one per BUDGET_BACKOFFS times the maximum backoff. */
+#define BUDGET_HANDSHAKES 6
+#define BUDGET_BACKOFFS 4
+/* Number of SYNs that a hedge sends within the connect timeout. */
+#define HEDGE_SYNS 10
 #define SHARE_MS_MIN 500
 #define BACKOFF_DOUBLINGS_MAX 30
 /* TCP keepalive probes detect a dead node while no call is open. They are enabled only if the client's keepalive
@@ -84,6 +92,13 @@ lapse_result link_endpoint_add(struct link *link, struct slice text, bool is_see
     *link->endpoints[position] = parsed;
     link->n_seeds += is_seed;
     return result;
+}
+
+bool endpoint_is_better(const struct endpoint *endpoint, const struct endpoint *than)
+{
+    if (endpoint->failed_ms != than->failed_ms)
+        return endpoint->failed_ms < than->failed_ms;
+    return endpoint->trip_us != 0 && (than->trip_us == 0 || 2 * endpoint->trip_us < than->trip_us);
 }
 
 static lapse_result endpoints_parse(struct link *link, const char *list, struct lapse_error *error)
@@ -206,8 +221,10 @@ void link_start(struct link *link, uv_loop_t *loop)
     CHECK(uv_timer_init(loop, &link->near) == 0);
     CHECK(uv_timer_init(loop, &link->refresh) == 0);
     CHECK(uv_timer_init(loop, &link->standby.timer) == 0);
-    link->pause.data = link->near.data = link->refresh.data = link->standby.timer.data = link;
-    link->timers_open = 4;
+    CHECK(uv_timer_init(loop, &link->hedging.timer) == 0);
+    link->pause.data = link->near.data = link->refresh.data = link;
+    link->standby.timer.data = link->hedging.timer.data = link;
+    link->timers_open = 5;
 }
 
 void link_confirm_nodes(struct link *link)
@@ -250,6 +267,7 @@ void link_close(struct link *link)
     uv_close((uv_handle_t *)&link->near, on_timer_closed);
     uv_close((uv_handle_t *)&link->refresh, on_timer_closed);
     uv_close((uv_handle_t *)&link->standby.timer, on_timer_closed);
+    uv_close((uv_handle_t *)&link->hedging.timer, on_timer_closed);
 }
 
 /* --- Failures and retries ----------------------------------------------------------------------------------------- */
@@ -304,6 +322,38 @@ static void schedule_attempt(struct link *link, bool is_round_over)
     CHECK(uv_timer_start(&link->pause, on_pause_over, delay_ms, 0) == 0);
 }
 
+static int64_t handshake_cost_ms(const struct link *link)
+{
+    return (int64_t)BUDGET_BACKOFFS * link->backoff_max_ms;
+}
+
+void link_budget_charge(struct link *link, int handshakes)
+{
+    link->budget_full_ms = max_i64(link->budget_full_ms, clock_boot_ms()) + handshakes * handshake_cost_ms(link);
+}
+
+int64_t link_budget_wait_ms(const struct link *link)
+{
+    const int64_t wait_ms = link->budget_full_ms - clock_boot_ms() - (BUDGET_HANDSHAKES - 1) * handshake_cost_ms(link);
+    return max_i64(min_i64(wait_ms, handshake_cost_ms(link)), 0);
+}
+
+/* Handles a node's closing of the current connection, after the next attempt was scheduled. Nodes that keep closing new
+ * connections are overloaded, so the attempt waits for the retry budget. A call that has a deadline does not wait. */
+static void throttle_next_attempt(const struct link_connection *connection)
+{
+    struct link *link = connection->link;
+    if (!connection->is_connected || connection->has_succeeded)
+        return;
+    const int64_t wanted_ms = link->handler.wanted_ms(link->arg);
+    if (wanted_ms > 0 && wanted_ms <= LIMIT_CALL_MS)
+        return;
+    link_budget_charge(link, 1);
+    const uint64_t wait_ms = (uint64_t)link_budget_wait_ms(link);
+    if (wait_ms > uv_timer_get_due_in(&link->pause))
+        CHECK(uv_timer_start(&link->pause, on_pause_over, wait_ms / 2 + link_random_below((uint32_t)wait_ms), 0) == 0);
+}
+
 bool link_is_permanent_failure(enum lapse_code code)
 {
     return code == LAPSE_UNAUTHENTICATED || code == LAPSE_INVALID_ARGUMENT;
@@ -338,7 +388,9 @@ void link_succeeded(struct link *link)
     }
     if (link->failures > 0)
         begin_round(link);
-    link->failures = link->rounds = link->hopeless = 0;
+    if (link->current != NULL)
+        link->current->has_succeeded = true;
+    link->failures = link->rounds = link->hopeless = link->handshake_timeouts = 0;
 }
 
 /* --- Connections -------------------------------------------------------------------------------------------------- */
@@ -361,6 +413,7 @@ void link_renew(struct link *link)
         link_retire(link->current);
     if (link->standby.connection != NULL)
         link_retire(link->standby.connection);
+    link_hedge_stop(link);
 }
 
 static void leave_current(struct link *link)
@@ -396,7 +449,9 @@ void link_verified(struct link_connection *connection)
     struct link *link = connection->link;
     connection->is_verified = true;
     link_near_opened(connection);
-    if (connection == link->current || connection == link->standby.connection)
+    if (connection->is_hedge)
+        link_hedge_opened(connection);
+    else if (connection == link->current || connection == link->standby.connection)
         link_standby_update(link);
     if (connection == link->current)
         link->handler.on_ready(link->arg);
@@ -409,7 +464,11 @@ static void on_channel_open(struct grpc_channel *channel, const struct stream_pe
 
 static void on_channel_goaway(struct grpc_channel *channel)
 {
-    link_leave(grpc_channel_owner(channel));
+    struct link_connection *connection = grpc_channel_owner(channel);
+    const bool was_current = connection == connection->link->current;
+    link_leave(connection);
+    if (was_current)
+        throttle_next_attempt(connection);
 }
 
 static bool has_primary(const struct link *link)
@@ -430,6 +489,8 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
     TAILQ_REMOVE(&link->connections, connection, entry);
     if (connection->fault.code != LAPSE_OK)
         why = &connection->fault;
+    if (connection->is_connected && !connection->is_verified && why->code == LAPSE_DEADLINE_EXCEEDED)
+        link->handshake_timeouts += link->handshake_timeouts < HANDSHAKE_DOUBLINGS_MAX;
     if (connection->is_poll)
         link_poll_closed(connection, why);
     if (connection == link->standby.connection)
@@ -439,6 +500,8 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
         link_near_failed(connection);
         link->current = NULL;
         note_failure(link, connection->endpoint, why->code);
+        if (connection->fault.code == LAPSE_OK && !link_is_permanent_failure(why->code))
+            throttle_next_attempt(connection);
         (void)lapse_fail(&error, why->code == LAPSE_OK ? LAPSE_UNAVAILABLE : why->code, "%s: %s",
                          connection->endpoint->text, why->message);
         /* A fallback endpoint is tried last, so its error would replace the error that explains why the members have
@@ -477,15 +540,28 @@ void link_refresh(struct link *link)
     (void)reload;
 }
 
-lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct link_connection **out,
+static bool on_connected(void *arg)
+{
+    struct link_connection *connection = arg;
+    connection->is_connected = link_near_connected(connection);
+    if (connection->is_hedge)
+        link_budget_charge(connection->link, 1);
+    return connection->is_connected;
+}
+
+lapse_result link_connect(struct link *link, struct endpoint *endpoint, bool is_hedge, struct link_connection **out,
                           struct lapse_error *error)
 {
     struct link_connection *connection = mem_calloc(1, sizeof *connection);
     struct tls_options tls = {.alpn = "h2",
                               .owner_pings = link->keepalive_ms > PROBES_UP_TO_MS,
                               .connect_timeout_ms = limit_timeout_ms(link, 2, link->connect_timeout_ms),
-                              .handshake_timeout_ms = limit_timeout_ms(link, 2, HANDSHAKE_TIMEOUT_MS),
-                              .on_connected = link_near_connected,
+                              .syn_interval_ms = is_hedge ? link->connect_timeout_ms / HEDGE_SYNS : 0,
+                              /* A guard hedges instead of giving up a connection that may recover. */
+                              .user_timeout_ms = link->confirms_nodes ? link->keepalive_timeout_ms : 0,
+                              .handshake_timeout_ms =
+                                  limit_timeout_ms(link, 2, HANDSHAKE_TIMEOUT_MS << link->handshake_timeouts),
+                              .on_connected = on_connected,
                               .arg = connection};
     struct grpc_channel_options options = {.authority = endpoint->text,
                                            .flag = link->stale ? METADATA_STALE : NULL,
@@ -502,6 +578,7 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct l
     }
     connection->link = link;
     connection->endpoint = endpoint;
+    connection->is_hedge = is_hedge;
     endpoint->references++;
     connection->channel = grpc_channel_new(link->loop, stream, &options, &channel_handler, connection);
     TAILQ_INSERT_TAIL(&link->connections, connection, entry);
@@ -532,7 +609,7 @@ static void dial_next_endpoint(struct link *link)
     struct endpoint *endpoint = link->only != NULL ? link->only : next_endpoint(link);
 
     link_refresh(link);
-    if (lapse_is_ok(link_connect(link, endpoint, &link->current, &error))) {
+    if (lapse_is_ok(link_connect(link, endpoint, false, &link->current, &error))) {
         link_near_dialled(link);
         link_standby_schedule(link);
         return;
@@ -540,6 +617,14 @@ static void dial_next_endpoint(struct link *link)
     note_failure(link, endpoint, error.code);
     (void)lapse_fail(&named, error.code, "%s: %s", endpoint->text, error.message);
     link->handler.on_failure(link->arg, &named, link->hopeless >= link->n_endpoints);
+}
+
+bool link_is_usable(struct link *link, const struct link_connection *connection)
+{
+    return connection != NULL && connection->is_verified && grpc_channel_is_ready(connection->channel) &&
+           !membership_is_removed(&link->membership, connection->node) &&
+           (!link->confirms_nodes || link->membership.n_nodes == 0 ||
+            membership_find(&link->membership, connection->node) != NULL);
 }
 
 bool link_is_ready(const struct link *link)
@@ -561,14 +646,15 @@ static lapse_result call_on(struct link *link, const char *path, const char *tra
                             int64_t timeout_ms, const struct grpc_request_handler *handler, void *owner,
                             struct grpc_request **request, struct link_connection **connection)
 {
-    if (!link_is_ready(link))
+    struct link_connection *chosen = *connection != NULL ? *connection : link->current;
+    if (chosen == NULL || !chosen->is_verified)
         return lapse_failed(LAPSE_UNAVAILABLE);
     lapse_result result =
-        grpc_channel_call(link->current->channel, path, trace, message, more, timeout_ms, handler, owner, request);
+        grpc_channel_call(chosen->channel, path, trace, message, more, timeout_ms, handler, owner, request);
     if (lapse_is_ok(result)) {
-        if (link->current->calls++ == 0)
+        if (chosen->calls++ == 0 && chosen == link->current)
             link_standby_schedule(link);
-        *connection = link->current;
+        *connection = chosen;
     }
     return result;
 }
@@ -577,6 +663,7 @@ lapse_result link_call(struct link *link, const char *path, const char *trace, s
                        const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
                        struct link_connection **connection)
 {
+    *connection = NULL;
     return call_on(link, path, trace, message, false, timeout_ms, handler, owner, request, connection);
 }
 
@@ -598,8 +685,8 @@ void link_call_ended(struct link_connection *connection, bool can_serve)
         grpc_channel_is_ready(connection->channel)) {
         leave_current(link);
         link_standby_redial(link);
-    } else if (connection->retired && connection->calls == 0) {
-        connection_close(connection);
+    } else if (connection->retired || (!can_serve && connection->is_hedge)) {
+        link_retire(connection);
     }
 }
 

@@ -14,6 +14,8 @@
  * A second connection may be on standby. The link moves to it when its node reports that the current node is
  * unresponsive, or when the current connection fails (link_standby.c).
  *
+ * While the current connection is slow, the link can keep it and try other endpoints in parallel (link_hedge.c).
+ *
  * A node that is frozen or partitioned from this client may accept a connection and never respond. If there are other
  * endpoints, the connect and keepalive timeouts are therefore limited to half of the time that the waiting callers have
  * left.
@@ -45,6 +47,8 @@ struct link_handler {
      * distant of the two nodes. To accept, cancel the long-running streams and return true; new calls then go to the
      * new node. After false, the link proposes the move again later. */
     bool (*on_move)(void *arg, int64_t trip_us, const char *why);
+    /* A connection is available for an attempt in parallel to the current connection: see link_hedge. */
+    void (*on_hedge)(void *arg, struct link_connection *connection);
     /* A node has reported the membership, which may be unchanged: see link_membership. */
     void (*on_membership)(void *arg);
     /* The last callback after link_close. The link is freed when it returns. */
@@ -86,6 +90,15 @@ void link_survey_after(struct link *link, uint32_t ms);
  * copied. */
 void link_set_standby(struct link *link, uint32_t window_ms, const uint8_t instance[16]);
 
+/* Makes a guard's link offer further connections through on_hedge, about one per `interval_ms` and within the retry
+ * budget. The current connection is not affected. An interval of 0 suspends the offers, and keeps the connections. */
+void link_hedge(struct link *link, uint32_t interval_ms);
+/* Stops the offers, and closes each of the further connections after its last call. */
+void link_hedge_stop(struct link *link);
+/* Makes a connection from on_hedge the current one. The previous one stays open until link_hedge_stop. Returns false if
+ * the connection accepts no more calls. */
+bool link_adopt(struct link_connection *connection) LAPSE_MUST_USE;
+
 bool link_is_ready(const struct link *link);
 /* Returns whether the link can fail over to another endpoint. */
 bool link_has_others(const struct link *link);
@@ -97,7 +110,8 @@ void link_want(struct link *link);
 lapse_result link_call(struct link *link, const char *path, const char *trace, struct slice message, int64_t timeout_ms,
                        const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
                        struct link_connection **connection) LAPSE_MUST_USE;
-/* Like link_call, for a bidirectional stream without a timeout. Send further messages with grpc_request_send. */
+/* Like link_call, for a bidirectional stream without a timeout. Send further messages with grpc_request_send. On entry,
+ * `*connection` is a connection from on_hedge, or NULL for the current one. */
 lapse_result link_stream(struct link *link, const char *path, struct slice message,
                          const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
                          struct link_connection **connection) LAPSE_MUST_USE;

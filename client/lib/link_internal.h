@@ -1,5 +1,5 @@
 /* The internals of a link, shared by link.c (connections, failures, calls), link_members.c (the endpoints), link_near.c
- * (the choice among them) and link_standby.c (the standby connection). */
+ * (the choice among them), link_standby.c (the standby connection) and link_hedge.c (parallel attempts). */
 #ifndef LAPSE_CLIENT_LIB_LINK_INTERNAL_H
 #define LAPSE_CLIENT_LIB_LINK_INTERNAL_H
 
@@ -22,7 +22,7 @@ struct endpoint {
     int64_t trip_us, measured_ms; /* The last round-trip time and when it was measured; 0 if it was never measured. */
     int64_t barred_until_ms;      /* The link does not move to this endpoint before this time. */
     uint32_t bars; /* Number of consecutive moves to this endpoint that were followed by an early failure. */
-    /* Time on the boot clock at which a connection to this endpoint last failed; 0 if none has failed. */
+    /* Time on the boot clock at which a connection to this endpoint last failed or was hedged; 0 if never. */
     int64_t failed_ms;
 };
 
@@ -38,12 +38,15 @@ struct link_connection {
     struct endpoint *endpoint;
     struct grpc_channel *channel;
     uint32_t calls;
-    /* The connection gets no new calls. A connection that is not retired, current, standby or a poll is a scout, which
+    /* The connection gets no new calls. A connection that is not retired, current, standby, a hedge or a poll is a scout, which
      * measures the distance to a node. */
     bool retired;
     bool closing;
     /* The connection only requests the membership. It never becomes the current connection or measures a distance. */
     bool is_poll;
+    bool is_hedge;            /* The connection is an attempt in parallel to the current one (link_hedge.c). */
+    bool is_connected;        /* TCP has connected, so the connection has cost its node a handshake. */
+    bool has_succeeded;       /* The node has responded successfully on this connection. */
     bool is_verified;         /* The connection is open, and its node is trusted to receive calls. */
     uint64_t node;            /* The ID in the node's certificate. */
     struct lapse_error fault; /* Why the client has closed the connection. */
@@ -83,6 +86,12 @@ struct link_standby {
     uint8_t instance[16];
 };
 
+struct link_hedging {
+    uv_timer_t timer;
+    uint32_t interval_ms; /* The interval between attempts; 0 while no attempts are started. */
+    bool has_started;     /* An attempt was started since the last link_hedge_stop. */
+};
+
 struct link {
     uv_loop_t *loop;
     struct link_handler handler;
@@ -108,10 +117,12 @@ struct link {
     TAILQ_HEAD(, link_connection) connections;
     /* The connection for new calls, which may still be connecting; NULL while the link is idle or in backoff. */
     struct link_connection *current;
-    uint32_t failures; /* Number of consecutive failed attempts. */
-    uint32_t rounds;   /* Consecutive rounds in which all endpoints have failed. */
-    uint32_t hopeless; /* Number of consecutive attempts in which the certificate was rejected. */
-    int64_t failed_ms; /* Time of the last failed attempt. */
+    uint32_t failures;           /* Number of consecutive failed attempts. */
+    uint32_t rounds;             /* Consecutive rounds in which all endpoints have failed. */
+    uint32_t hopeless;           /* Number of consecutive attempts in which the certificate was rejected. */
+    int64_t failed_ms;           /* Time of the last failed attempt. */
+    uint32_t handshake_timeouts; /* Number of handshakes that have timed out since the last success. */
+    int64_t budget_full_ms;      /* Time on the boot clock at which the retry budget is full again. */
     uv_timer_t pause;
     bool pausing;
     bool closing;
@@ -128,13 +139,22 @@ struct link {
     uint32_t survey_ms, surveys;
 
     struct link_standby standby;
+    struct link_hedging hedging;
 };
 
 /* --- link.c --- */
 uint32_t link_random_below(uint32_t bound);
 /* Starts a connection, without making it the current one. */
-lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct link_connection **connection,
-                          struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result link_connect(struct link *link, struct endpoint *endpoint, bool is_hedge,
+                          struct link_connection **connection, struct lapse_error *error) LAPSE_MUST_USE;
+/* Charges `handshakes` to the retry budget. A negative number is a refund. */
+void link_budget_charge(struct link *link, int handshakes);
+/* Returns the time until the retry budget allows another handshake; 0 if it does now. */
+int64_t link_budget_wait_ms(const struct link *link);
+/* Returns whether the connection is open and may receive calls. Accepts NULL. */
+bool link_is_usable(struct link *link, const struct link_connection *connection);
+/* Returns whether `endpoint` should be tried before `than`: its last failure is older, or it is much nearer. */
+bool endpoint_is_better(const struct endpoint *endpoint, const struct endpoint *than);
 /* Gives the connection no new calls, and closes it after its last call. This does not count as a failure. */
 void link_retire(struct link_connection *connection);
 /* Reads the certificate files again. If they are unreadable, the previous identity is kept. */
@@ -188,13 +208,24 @@ void link_standby_redial(struct link *link);
  * `least_backoff_ms`. */
 void link_standby_fail(struct link *link, int64_t least_backoff_ms);
 
+/* Gives up the standby role of the standby connection, which stays open. */
+void link_standby_detach(struct link *link);
+/* Returns whether a plain client needs a standby connection and has none that is open. */
+bool link_standby_is_missing(const struct link *link);
+/* Makes an open connection the standby connection, and closes the previous one. */
+void link_standby_replace(struct link_connection *connection);
+
+/* --- link_hedge.c --- */
+/* Uses a hedge connection. Call it when that connection has been verified. */
+void link_hedge_opened(struct link_connection *connection);
+
 /* --- link_near.c --- */
 /* Returns the connection's round trip in microseconds; 0 if TCP is not connected. */
 int64_t link_round_trip_us(const struct link_connection *connection);
 /* Starts the choice of the nearest node. Call it when the current connection has just been started. */
 void link_near_dialled(struct link *link);
-/* Implements tls_options.on_connected for every connection. */
-bool link_near_connected(void *connection);
+/* Records the distance when TCP has connected. Returns false if the connection is not needed. */
+bool link_near_connected(struct link_connection *connection);
 /* Lets the choice of the nearest node consider this connection. Call it when any connection has opened. */
 void link_near_opened(struct link_connection *connection);
 /* Records a failure for the choice of the nearest node. Call it when the current connection has failed. */

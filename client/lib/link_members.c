@@ -312,7 +312,7 @@ void link_poll(struct link *link)
     for (uint32_t i = 0; i < link->n_endpoints; i++) {
         struct link_connection *connection;
         struct lapse_error error;
-        if (lapse_is_ok(link_connect(link, link->endpoints[i], &connection, &error))) {
+        if (lapse_is_ok(link_connect(link, link->endpoints[i], false, &connection, &error))) {
             connection->is_poll = true;
             link->poll.n_open++;
         } else {

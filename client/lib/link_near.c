@@ -49,7 +49,8 @@ static bool is_much_nearer(int64_t trip_us, int64_t than_us)
 /* Returns whether this is the current connection, or a scout connection that may replace it. */
 static bool is_contender(const struct link_connection *connection)
 {
-    return !connection->retired && !connection->is_poll && connection != connection->link->standby.connection;
+    return !connection->retired && !connection->is_poll && !connection->is_hedge &&
+           connection != connection->link->standby.connection;
 }
 
 static bool is_scout(const struct link_connection *connection)
@@ -66,7 +67,7 @@ static bool send_scout(struct link *link, struct endpoint *endpoint)
         if (connection->endpoint == endpoint && is_contender(connection))
             return false;
     /* The failure of this additional connection is not reported, because the current connection continues. */
-    return lapse_is_ok(link_connect(link, endpoint, &connection, NULL));
+    return lapse_is_ok(link_connect(link, endpoint, false, &connection, NULL));
 }
 
 /* --- While the current connection opens --------------------------------------------------------------------------- */
@@ -158,9 +159,8 @@ void link_near_dialled(struct link *link)
     CHECK(uv_timer_start(&link->near, on_head_start_over, NEAR_US / 1000, 0) == 0);
 }
 
-bool link_near_connected(void *arg)
+bool link_near_connected(struct link_connection *connection)
 {
-    struct link_connection *connection = arg;
     struct link *link = connection->link;
     struct link_connection *current = link->current;
     int64_t trip_us = link_round_trip_us(connection);
@@ -168,7 +168,7 @@ bool link_near_connected(void *arg)
         connection->endpoint->trip_us = trip_us;
         connection->endpoint->measured_ms = clock_boot_ms();
     }
-    if (connection->is_poll || connection == link->standby.connection)
+    if (connection->is_poll || connection->is_hedge || connection == link->standby.connection)
         return true;
     if (connection == current) {
         if (trip_us > NEAR_US)

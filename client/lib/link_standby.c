@@ -7,6 +7,9 @@
  *   - It opens while the handshake of the current connection is still incomplete.
  *   - The current connection fails.
  *
+ * In a cluster of five nodes, the standby node may fail together with the current one. A plain client therefore hedges a
+ * slow standby handshake (link_hedge.c), and uses a short keepalive on the standby connection.
+ *
  * A node that is only slow causes no hint, so an overloaded cluster does not receive each call twice. */
 #include "client/lib/link_internal.h"
 
@@ -30,6 +33,11 @@
 #define BACKOFF_DOUBLINGS_MAX 20
 /* Backoff after a node has rejected the Cluster.Standby call for lack of capacity. */
 #define REJECTED_BACKOFF_MS (10 * 60 * 1000)
+/* A standby handshake is hedged after this multiple of the time at which a handshake counts as slow. */
+#define HEDGE_FACTOR 5
+/* The smallest cluster that tolerates two failed nodes, and the divisor of the standby connection's keepalive there. */
+#define TWO_FAILURES_NODES_MIN 5
+#define KEEPALIVE_DIVISOR 4
 
 static bool is_wanted(const struct link *link)
 {
@@ -59,11 +67,30 @@ void link_standby_release(struct link *link)
 
 /* --- Opening --- */
 
-static bool is_better(const struct endpoint *endpoint, const struct endpoint *than)
+/* Returns the time after which a handshake or a call on the current connection counts as slow. */
+static int64_t slow_after_ms(const struct link *link)
 {
-    if (endpoint->failed_ms != than->failed_ms)
-        return endpoint->failed_ms < than->failed_ms;
-    return endpoint->trip_us != 0 && (than->trip_us == 0 || 2 * endpoint->trip_us < than->trip_us);
+    return link->connect_timeout_ms / SLOW_TIMEOUT_DIVISOR + SLOW_ROUND_TRIPS * link->current->endpoint->trip_us / 1000;
+}
+
+bool link_standby_is_missing(const struct link *link)
+{
+    return is_wanted(link) && (link->standby.connection == NULL || !link->standby.connection->is_verified);
+}
+
+void link_standby_replace(struct link_connection *connection)
+{
+    struct link *link = connection->link;
+    drop_standby(link);
+    link->standby.connection = connection;
+    link_standby_update(link);
+}
+
+static void hedge_standby(uv_timer_t *timer)
+{
+    struct link *link = timer->data;
+    if (link_standby_is_missing(link))
+        link_hedge(link, (uint32_t)(HEDGE_FACTOR * slow_after_ms(link)));
 }
 
 /* Returns the endpoint for the standby connection, or NULL. It chooses the other node whose last failure is oldest, and
@@ -75,7 +102,7 @@ static struct endpoint *choose_endpoint(const struct link *link)
     for (uint32_t i = 0; i < link->n_endpoints; i++) {
         struct endpoint *endpoint = link->endpoints[i];
         const bool is_current = endpoint == current || (endpoint->node != 0 && endpoint->node == current->node);
-        if (!is_current && endpoint_is_candidate(endpoint) && (best == NULL || is_better(endpoint, best)))
+        if (!is_current && endpoint_is_candidate(endpoint) && (best == NULL || endpoint_is_better(endpoint, best)))
             best = endpoint;
     }
     return best;
@@ -106,8 +133,10 @@ static void open_standby(uv_timer_t *timer)
     if (endpoint == NULL)
         return;
     link_refresh(link);
-    if (!lapse_is_ok(link_connect(link, endpoint, &link->standby.connection, NULL)))
+    if (!lapse_is_ok(link_connect(link, endpoint, false, &link->standby.connection, NULL)))
         back_off(link, endpoint, 0);
+    else if (!link->confirms_nodes)
+        CHECK(uv_timer_start(timer, hedge_standby, (uint64_t)(HEDGE_FACTOR * slow_after_ms(link)), 0) == 0);
 }
 
 void link_standby_schedule(struct link *link)
@@ -115,9 +144,7 @@ void link_standby_schedule(struct link *link)
     struct link_standby *standby = &link->standby;
     if (standby->connection != NULL || !is_wanted(link))
         return;
-    const int64_t delay_ms = link->confirms_nodes ? link_random_below(standby->window_ms)
-                                                  : link->connect_timeout_ms / SLOW_TIMEOUT_DIVISOR +
-                                                        SLOW_ROUND_TRIPS * link->current->endpoint->trip_us / 1000;
+    const int64_t delay_ms = link->confirms_nodes ? link_random_below(standby->window_ms) : slow_after_ms(link);
     const int64_t backoff_ms = max_i64(standby->not_before_ms - clock_boot_ms(), 0);
     CHECK(uv_timer_start(&standby->timer, open_standby, (uint64_t)(delay_ms + backoff_ms), 0) == 0);
 }
@@ -150,22 +177,32 @@ void link_standby_fail(struct link *link, int64_t least_backoff_ms)
 
 static bool is_usable(struct link *link, const struct link_connection *standby)
 {
-    return standby != NULL && standby->is_verified && grpc_channel_is_ready(standby->channel) &&
-           link_has_others(link) && !membership_is_removed(&link->membership, standby->node) &&
-           (!link->confirms_nodes || membership_find(&link->membership, standby->node) != NULL);
+    return link_has_others(link) && link_is_usable(link, standby);
+}
+
+static bool has_short_keepalive(const struct link *link)
+{
+    return !link->confirms_nodes && link->membership.n_nodes >= TWO_FAILURES_NODES_MIN;
+}
+
+void link_standby_detach(struct link *link)
+{
+    struct grpc_request *call = link->standby.call;
+    if (call != NULL && has_short_keepalive(link))
+        grpc_channel_set_keepalive(link->standby.connection->channel, link->keepalive_ms, link->keepalive_timeout_ms);
+    link->standby.connection = NULL;
+    link->standby.call = NULL;
+    link->standby.failures = 0;
+    if (call != NULL)
+        grpc_request_cancel(call);
 }
 
 /* Makes the standby connection the current one. The previous one, if any, is closed, so its calls are retried. */
 static void move_to_standby(struct link *link)
 {
     struct link_connection *previous = link->current;
-    struct grpc_request *call = link->standby.call;
     link->current = link->standby.connection;
-    link->standby.connection = NULL;
-    link->standby.call = NULL;
-    link->standby.failures = 0;
-    if (call != NULL)
-        grpc_request_cancel(call);
+    link_standby_detach(link);
     if (previous != NULL) {
         link_near_failed(previous);
         previous->endpoint->has_failed = true;
@@ -234,6 +271,10 @@ static void start_call(struct link *link)
     const struct standby_request request = {
         .primary_node = link->current->node,
         .instance = {standby->instance, link->confirms_nodes ? sizeof standby->instance : 0}};
+    if (has_short_keepalive(link))
+        grpc_channel_set_keepalive(standby->connection->channel, link->keepalive_ms / KEEPALIVE_DIVISOR + 1,
+                                   link->keepalive_timeout_ms / KEEPALIVE_DIVISOR + 1 +
+                                       (uint32_t)(link_round_trip_us(standby->connection) / 1000));
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_IN);
     CHECK(lapse_is_ok(codec_encode(&schema_standby_request, &request, &bytes)));

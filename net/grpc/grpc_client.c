@@ -274,6 +274,12 @@ bool grpc_channel_is_ready(const struct grpc_channel *channel)
                nghttp2_session_get_remote_settings(h2->session, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
 }
 
+void grpc_channel_set_keepalive(struct grpc_channel *channel, uint32_t keepalive_ms, uint32_t timeout_ms)
+{
+    channel->options.keepalive_ms = keepalive_ms;
+    channel->options.keepalive_timeout_ms = timeout_ms;
+}
+
 void grpc_channel_close(struct grpc_channel *channel)
 {
     h2_end(&channel->h2, NGHTTP2_NO_ERROR, LAPSE_OK, "the connection was closed locally");

@@ -46,6 +46,8 @@ void *grpc_channel_owner(const struct grpc_channel *channel);
 struct stream *grpc_channel_stream(const struct grpc_channel *channel); /* Returns NULL after the stream has closed. */
 /* Returns true if the channel is open, has received no GOAWAY and is below the server's stream limit. */
 bool grpc_channel_is_ready(const struct grpc_channel *channel);
+/* Replaces the channel's keepalive options, which must not be 0. They take effect with the next call at the latest. */
+void grpc_channel_set_keepalive(struct grpc_channel *channel, uint32_t keepalive_ms, uint32_t timeout_ms);
 void grpc_channel_close(struct grpc_channel *channel);
 
 /* Starts a call with a copy of `message`. `trace` is the call's trace ID (grpc_trace.h), or NULL. `timeout_ms` is sent

@@ -228,8 +228,33 @@ static void advance_sync(struct point_stream *stream)
     }
 }
 
-/* Handles a ping. If the edge can renew the lease itself (the renewal gate is open), no revocation waits for the
- * revision that the ping confirms, so the core is not notified. */
+/* Renews the lease for a ping, or defers the ping. If the edge can renew the lease itself (the renewal gate is open), no
+ * revocation waits for the revision that the ping confirms, so the core is not notified. */
+static void renew_lease(struct point_stream *stream, uint64_t sequence, uint64_t confirmed)
+{
+    if (stream->sync.state != POINT_SYNC_COMPLETE) {
+        struct subscription *subscription = &stream->subscription;
+        /* A snapshot may produce no message for a while, which the point must not mistake for a failed node. */
+        if (stream->sync.ping_sequence != 0 && subscription->stage == SUBSCRIPTION_SNAPSHOT && subscription->writable)
+            subscription_mark(subscription, subscription->sent_revision, proto_encode_watch_progress);
+        stream->sync.ping_sequence = sequence;
+        stream->sync.ping_ms = stream->last_message_ms;
+        advance_sync(stream);
+        return;
+    }
+    const struct renewal renewal = core_point_renew(stream->core);
+    if (renewal.ttl_ms > 0)
+        point_answer_ping(stream, sequence, renewal);
+    else if (forward_ack(stream, confirmed, confirmed))
+        (void)point_notify_core(stream, &(struct core_point_notice){.type = POINT_PING, .sequence = sequence});
+}
+
+void point_handle_early_ping(struct point_stream *stream, int64_t ping_ms)
+{
+    if (stream->early_ping_sequence != 0 && !stream->left && stream->last_message_ms - ping_ms <= DEFERRED_PING_MS_MAX)
+        renew_lease(stream, stream->early_ping_sequence, 0);
+}
+
 static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                 struct lapse_error *error)
 {
@@ -240,27 +265,17 @@ static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_Subs
             "rate limit exceeded: more than %u pings per second. A few pings per lease period are sufficient",
             LIMIT_POINT_PINGS_PER_SECOND);
     lapse_result result = check_revision(stream, ping->confirmed, error);
-    if (!lapse_is_ok(result) || !stream->served)
+    if (!lapse_is_ok(result))
         return result;
+    if (!stream->served) {
+        stream->early_ping_sequence = ping->sequence;
+        return result;
+    }
     if (ping->confirmed != 0) {
         stream->marks_in_pongs = true;
         stream->subscription.progress_ms = stream->lease_ms;
     }
-    if (stream->sync.state != POINT_SYNC_COMPLETE) {
-        struct subscription *subscription = &stream->subscription;
-        /* A snapshot may produce no message for a while, which the point must not mistake for a failed node. */
-        if (stream->sync.ping_sequence != 0 && subscription->stage == SUBSCRIPTION_SNAPSHOT && subscription->writable)
-            subscription_mark(subscription, subscription->sent_revision, proto_encode_watch_progress);
-        stream->sync.ping_sequence = ping->sequence;
-        stream->sync.ping_ms = stream->last_message_ms;
-        advance_sync(stream);
-        return result;
-    }
-    const struct renewal renewal = core_point_renew(stream->core);
-    if (renewal.ttl_ms > 0)
-        point_answer_ping(stream, ping->sequence, renewal);
-    else if (forward_ack(stream, ping->confirmed, ping->confirmed))
-        (void)point_notify_core(stream, &(struct core_point_notice){.type = POINT_PING, .sequence = ping->sequence});
+    renew_lease(stream, ping->sequence, ping->confirmed);
     return result;
 }
 

@@ -188,6 +188,7 @@ static void start_serving(struct point_stream *stream)
     subscription->sent_revision = epoch == subscription->epoch ? subscription->revision : 0;
     stream->sync.resumed_revision = subscription->sent_revision;
     stream->served = true;
+    const int64_t ping_ms = stream->last_message_ms;
     stream->last_message_ms = clock_boot_ms();
     tls_stream_probe_after(grpc_connection_stream(grpc_call_connection(subscription->grpc)), stream->lease_ms / 2);
     metric_add(METRIC_POINT_STREAMS, 1);
@@ -200,6 +201,8 @@ static void start_serving(struct point_stream *stream)
         subscription_snapshot(subscription, resync);
     else
         subscription_stream(subscription);
+    if (subscription->stage == SUBSCRIPTION_STREAMING)
+        point_handle_early_ping(stream, ping_ms);
 }
 
 /* Starts serving once the leader has admitted the point. The core has applied the admission's revision, so the event

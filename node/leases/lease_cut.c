@@ -25,7 +25,7 @@ static void schedule_report(struct lease_node *node, int64_t due_us)
         node->cut_due_us = due_us;
 }
 
-/* Returns the longest lag at which the point gets a renewal. Points ping three times per lease, and the response waits
+/* Returns the longest lag at which the point gets a renewal. Points may ping only three times per lease, and the response waits
  * behind the same events, so a renewal after a longer lag would expire before the next one arrives. */
 static int64_t lag_us_max(const struct lease_entry *entry)
 {

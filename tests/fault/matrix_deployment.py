@@ -93,7 +93,7 @@ class NamedCluster(ScimCluster):
 
 
 class MatrixDeployment(Deployment):
-    # An enforcement point leaves a frozen or partitioned node after two thirds of its lease. The last third is the
+    # An enforcement point leaves a frozen or partitioned node after half of its lease. The other half is the
     # margin for a busy machine.
     lease_ms = 18000
     agent_names = ("web",)

@@ -13,6 +13,8 @@ endforeach
 test('fault stolen certificates', python, args: [files('test_stolen_certificates.py')], suite: 'fault', timeout: 600, env: fault_env, depends: [lapsed, lapse_exe])
 test('fault stalled programs', python, args: [files('test_stalled_programs.py')], suite: ['fault', 'once'], timeout: 900, env: fault_env, depends: [lapsed, lapse_exe])
 test('fault distances', python, args: [files('test_distances.py')], suite: ['fault', 'once'], timeout: 600, env: fault_env, depends: [lapsed, lapse_exe, guard_probe])
+# This test needs network namespaces, and is skipped without them.
+test('fault interruptions', python, args: [files('test_interruptions.py')], suite: ['fault', 'once'], timeout: 1800, env: fault_env, depends: [lapsed, lapse_exe, guard_probe])
 # This test needs mount and network namespaces, and is skipped without them.
 test('fault dns', python, args: [files('test_dns.py')], suite: ['fault', 'once'], timeout: 1800, env: fault_env, depends: [lapsed, lapse_exe])
 # This test runs without sanitizers, because both faketime and the sanitizers must be the first library loaded.

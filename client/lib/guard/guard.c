@@ -29,6 +29,8 @@
 #define TIMER_SLACK_MS 2 /* Allowance for rounding errors when timer expiries are compared. */
 /* A guard whose lease is longer than this threshold uses a longer keepalive interval by default. */
 #define LONG_LEASE_MS 5000
+/* A guard's default keepalive timeout. It can be long, because the guard hedges an unresponsive connection. */
+#define KEEPALIVE_TIMEOUT_MS 10000
 
 _Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD,
                "the public and internal limits of a signed head must be equal");
@@ -270,6 +272,7 @@ void guard_reset(struct lapse_guard *guard, bool fenced)
 {
     struct guard_cache *old = guard->cache, *empty = guard_cache_new(guard->reaper, guard->settings.grants_max);
     guard_state_ended(&guard->state, fenced);
+    guard_hedge_stop(guard);
     guard_batches_drop(guard);
     CHECK(RAND_bytes(guard->instance, sizeof guard->instance) == 1);
     guard_cache_share(empty);
@@ -495,6 +498,7 @@ static void run_reload(struct client_task *task)
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, reload_task);
     if (guard->closing)
         return;
+    guard_hedge_stop(guard);
     link_renew(guard->client->link);
     guard_stream_cancel(guard, "the certificate was reloaded");
     guard->pending.not_before_ms = 0;
@@ -519,7 +523,9 @@ static void run_start(struct client_task *task)
     CHECK(uv_timer_init(client_thread_loop(guard->client->thread), &guard->timer) == 0);
     guard->timer.data = guard;
     guard->client->on_move = guard_stream_on_move;
+    guard->client->on_hedge = guard_hedge_start;
     guard->client->on_move_arg = guard;
+    guard->stream.step_us = guard_now_us(guard);
     /* Large deployments use long leases, and a restarted node there needs longer to readmit its points. */
     link_survey_after(guard->client->link, 3 * guard->settings.lease_ms);
     client_wait(guard->client, &guard->pending);
@@ -723,6 +729,8 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
      * lease is to reduce traffic. */
     if (client.keepalive_ms == 0 && settings.lease_ms > LONG_LEASE_MS)
         client.keepalive_ms = settings.lease_ms / 5 * 2;
+    if (client.keepalive_timeout_ms == 0)
+        client.keepalive_timeout_ms = KEEPALIVE_TIMEOUT_MS;
     if (lapse_is_ok(result))
         result = client_new_on(thread, &client, &guard->client, error);
     if (!lapse_is_ok(result)) {

@@ -126,22 +126,40 @@ struct guard_stream {
     bool half_closed; /* The guard has deregistered. */
     bool full;      /* The send buffer is full, so only urgent messages are sent until the stream is writable again. */
     bool has_batch; /* A batch of uses was sent on this stream and awaits its result. */
-    /* `lease_renewed_us` is the time of the admission, or of the latest ping that renewed the lease. */
-    int64_t opened_us, last_contact_us, lease_renewed_us;
-    int64_t renewal_deadline_us; /* Deadline for the first lease renewal after a move to another node; otherwise 0. */
+    bool was_refused; /* The latest pong did not renew the lease. */
+    bool is_overdue;  /* The stream's next step is late, so the guard also tries other nodes. */
+    int64_t opened_us, last_contact_us;
+    /* Time of the latest step: the loss of the previous stream, the opening, the admission, the end of a snapshot, or
+     * the arrival of a lease renewal. */
+    int64_t step_us;
     int64_t pinged_us, ping_due_us;
-    int64_t event_us; /* Arrival time of the latest event. */
+    uint64_t early_ping;       /* The sequence number of a ping that was sent with the registration, or 0. */
+    uint32_t unanswered_pings; /* Number of pings that were sent since the node's latest message. */
+    int64_t event_us;          /* Arrival time of the latest event. */
     /* How long the guard's thread was delayed since the last lease renewal. The delay is added to the time that the
      * guard waits for the node. */
     int64_t late_us;
     uint64_t received, enforced; /* The revisions that were acknowledged on this stream. */
-    uint64_t awaited;            /* The latest revision that arrived in a message other than a pong. */
+    /* A hedge resumes at the revision of its registration, which the previous stream may have passed since. Until this
+     * stream has reached the cache's revision, this is the latest revision that it has repeated; otherwise 0. */
+    uint64_t repeated;
+    uint64_t awaited;       /* The latest revision that arrived in a message other than a pong. */
     int64_t unconfirmed_us; /* Arrival time of the first event not yet confirmed as enforced; 0 if there is none. */
     /* The period over which points spread their reconnects if this node fails, as announced in the latest pong. */
     uint32_t reconnect_window_ms;
     int64_t reports_retry_us; /* No session report is sent before this time. */
     int64_t reports_pause_us; /* The pause after the last refused session report; 0 once a report is accepted. */
     struct lapse_error fault; /* Why the guard is closing the stream; its code is OK otherwise. */
+};
+
+/* A registration on a further connection, in parallel to an overdue stream (guard_hedge.c). */
+struct guard_hedge {
+    struct grpc_request *request; /* NULL if this slot is unused. */
+    struct link_connection *connection;
+    int64_t opened_us;
+    uint64_t revision; /* The revision after which the registration resumes; 0 if it requests a snapshot. */
+    uint64_t ping;     /* The sequence number of the ping that was sent with the registration. */
+    bool is_cancelled, has_timed_out;
 };
 
 /* The state of guard_batches.c. Only the guard's thread uses it. */
@@ -167,8 +185,6 @@ struct lapse_guard {
     uint32_t lease_ms; /* The lease that the cluster granted; at most the requested one. */
     struct guard_timeouts timeouts;
     int64_t due_us; /* When the next iteration is due. */
-    /* While the guard moves to another node, the deadline for the first lease renewal on the new stream. */
-    int64_t move_until_us;
     struct lapse_guard_callbacks callbacks;
     void *arg;
     uint32_t process; /* The value of guard_process() when the guard was opened. */
@@ -212,6 +228,7 @@ struct lapse_guard {
     struct guard_former *former;
     struct guard_locks *staging_locks;
     struct guard_stream stream;
+    struct guard_hedge hedges[LIMIT_PEERS];
     struct guard_batches batches;
     uint8_t instance[16], process_id[16];
     bool is_flushing; /* lapse_guard_close is waiting for the reports. Written under the lock. */
@@ -334,13 +351,33 @@ void guard_wake(struct lapse_guard *guard);
 /* --- guard_stream.c: the guard's thread --------------------------------------------------------------------------- */
 
 extern const struct pending_ops guard_pending_ops;
-/* Cancels the stream, for example after a protocol violation or a timeout. */
+/* Cancels the stream, for example after a protocol violation. */
 void guard_stream_cancel(struct lapse_guard *guard, const char *why);
-/* Cancels the stream if it has timed out. Returns the time of its timeout, or INT64_MAX if no stream remains. */
+/* Sends the registration on `*connection`, which is as for link_stream. Returns false if no call could be started. */
+bool guard_stream_register(struct lapse_guard *guard, struct grpc_request **request,
+                           struct link_connection **connection);
+/* Makes a hedge's request the guard's stream. The caller is responsible for the previous request. */
+void guard_stream_replace(struct lapse_guard *guard, const struct guard_hedge *hedge);
+/* Tries other nodes while the stream is overdue. Returns when to call it again, or INT64_MAX. */
 int64_t guard_stream_check_timeout(struct lapse_guard *guard, int64_t now_us);
 /* Implements lapse_client.on_move. Cancels the stream and returns true if enough of the lease remains to open a new
  * stream. */
 bool guard_stream_on_move(void *guard, int64_t trip_us, const char *why);
+
+/* --- guard_hedge.c: the guard's thread ---------------------------------------------------------------------------- */
+
+/* Implements lapse_client.on_hedge. */
+void guard_hedge_start(void *guard, struct link_connection *connection);
+/* Handles a message for a request other than the guard's stream. Returns true if the request is now that stream. */
+bool guard_hedge_on_message(struct lapse_guard *guard, struct grpc_request *request);
+void guard_hedge_on_end(struct lapse_guard *guard, struct grpc_request *request, enum lapse_code code);
+/* Cancels the hedges at the endpoint of `connection`, or all hedges if it is NULL. */
+void guard_hedge_cancel(struct lapse_guard *guard, const struct link_connection *connection);
+/* Cancels all hedges, and closes their connections. */
+void guard_hedge_stop(struct lapse_guard *guard);
+bool guard_hedge_is_running(const struct lapse_guard *guard);
+/* Cancels the hedges that have timed out. Returns the time of the next timeout, or INT64_MAX. */
+int64_t guard_hedge_expire(struct lapse_guard *guard, int64_t now_us);
 
 /* --- guard_send.c: the guard's thread ----------------------------------------------------------------------------- */
 
@@ -348,6 +385,8 @@ bool guard_stream_on_move(void *guard, int64_t trip_us, const char *why);
 void guard_registration(const struct lapse_guard *guard, struct buf *out);
 /* Sends all messages that are due. Returns when the next message is due, or INT64_MAX if none is scheduled. */
 int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us);
+/* Sends a ping on a request that is not admitted yet, and returns its sequence number. */
+uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *request, int64_t now_us);
 void guard_send_acks(struct lapse_guard *guard, int64_t now_us);
 void guard_deregister(struct lapse_guard *guard, bool leaves_work);
 /* Handles the result of a session or exposure report. Returns false if the result is for another request. */

@@ -126,10 +126,16 @@ static bool is_quiet(const struct lapse_guard *guard)
     return stream->enforced != 0 && stream->enforced == stream->received && stream->enforced >= stream->awaited;
 }
 
+/* Limits a revision to those that this stream has delivered, because the node rejects a later one. */
+static uint64_t limit_to_stream(const struct lapse_guard *guard, uint64_t revision)
+{
+    return guard->stream.repeated != 0 && guard->stream.repeated < revision ? guard->stream.repeated : revision;
+}
+
 static bool acks_due(const struct lapse_guard *guard)
 {
-    return !is_quiet(guard) &&
-           (guard->state.received != guard->stream.received || guard->state.enforced != guard->stream.enforced);
+    return !is_quiet(guard) && (limit_to_stream(guard, guard->state.received) != guard->stream.received ||
+                                limit_to_stream(guard, guard->state.enforced) != guard->stream.enforced);
 }
 
 static bool is_stream_usable(const struct lapse_guard *guard)
@@ -155,22 +161,25 @@ void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
     if (!is_stream_usable(guard) || !can_confirm(guard) || guard->tokens <= 0)
         return;
     if (acks_due(guard))
-        send_ack(guard, guard->state.received, guard->state.enforced);
+        send_ack(guard, limit_to_stream(guard, guard->state.received), limit_to_stream(guard, guard->state.enforced));
 }
 
 /* --- Pings -------------------------------------------------------------------------------------------------------- */
 
-static int64_t send_ping(struct lapse_guard *guard, int64_t now_us)
+/* Returns when the next ping is due. Pings to a silent node stop, because they would exceed its rate limit when they
+ * arrive together. */
+static int64_t next_ping_us(const struct guard_stream *stream)
+{
+    return stream->unanswered_pings < GUARD_PINGS ? max_i64(stream->ping_due_us, stream->pinged_us + PING_GAP_US)
+                                                  : INT64_MAX;
+}
+
+static void send_ping(struct lapse_guard *guard)
 {
     struct guard_stream *stream = &guard->stream;
-    int64_t due_us = stream->ping_due_us;
-    if (due_us < stream->pinged_us + PING_GAP_US)
-        due_us = stream->pinged_us + PING_GAP_US;
-    if (now_us < due_us)
-        return due_us;
     uint64_t confirmed = can_confirm(guard) ? stream->enforced : 0;
     if (confirmed != 0 && is_quiet(guard))
-        confirmed = guard->state.enforced;
+        confirmed = limit_to_stream(guard, guard->state.enforced);
     struct message message;
     send_begin(&message, lapse_v1_SubscribeRequest_ping_tag);
     int64_t sent_us = guard_now_us(guard);
@@ -178,11 +187,26 @@ static int64_t send_ping(struct lapse_guard *guard, int64_t now_us)
     wire_put_uint(&message.writer, lapse_v1_Ping_confirmed_tag, confirmed);
     send_end(guard, &message);
     stream->pinged_us = sent_us;
+    stream->unanswered_pings++;
     /* Add a jitter of 10% in either direction, so that points do not ping simultaneously. */
-    int64_t third = (int64_t)guard->lease_ms * 1000 / 3;
+    const int64_t interval_us = guard_ping_interval_us(guard->lease_ms * 1000ll);
     uint32_t spread = (uint32_t)(guard->state.next_ping * 2654435761u ^ (uint32_t)guard->stream.opened_us);
-    stream->ping_due_us = sent_us + third - third / 10 + spread % (third / 5);
-    return stream->ping_due_us;
+    stream->ping_due_us = sent_us + interval_us - interval_us / 10 + spread % (interval_us / 5);
+    if (stream->was_refused)
+        stream->ping_due_us =
+            min_i64(stream->ping_due_us, sent_us + guard_ping_retry_us(guard->state.valid_until_us - sent_us));
+}
+
+uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *request, int64_t now_us)
+{
+    const uint64_t sequence = guard_state_ping(&guard->state, now_us);
+    struct message message;
+    send_begin(&message, lapse_v1_SubscribeRequest_ping_tag);
+    wire_put_uint(&message.writer, lapse_v1_Ping_sequence_tag, sequence);
+    wire_end(&message.writer, message.mark);
+    (void)grpc_request_send(request, buf_slice(&message.bytes));
+    buf_free(&message.bytes);
+    return sequence;
 }
 
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
@@ -193,7 +217,7 @@ static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
     struct guard_exposures *exposures = &guard->sessions.exposures;
     const uint64_t settled = guard_sessions_settled(&guard->sessions);
     /* A new instance reports at once, because its snapshot can take minutes. Until then, `settled` is 0. */
-    const bool may_report = can_confirm(guard) || !guard->state.complete;
+    const bool may_report = (can_confirm(guard) && guard->stream.repeated == 0) || !guard->state.complete;
     const int64_t due_us = may_report ? guard_exposures_due_us(exposures, settled) : INT64_MAX;
     if (due_us > now_us || guard->tokens <= 0)
         return max_i64(due_us, now_us + 1000);
@@ -366,9 +390,11 @@ int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
     if (!is_stream_usable(guard))
         return INT64_MAX;
     guard_send_acks(guard, now_us);
-    int64_t pinged_us = stream->pinged_us, due_us = send_ping(guard, now_us);
-    if (stream->pinged_us != pinged_us)
+    if (now_us >= next_ping_us(stream)) {
+        send_ping(guard);
         send_refusals(guard, now_us);
+    }
+    int64_t due_us = next_ping_us(stream);
     pthread_mutex_lock(&guard->lock);
     due_us = min_i64(due_us, send_exposures(guard, now_us));
     due_us = min_i64(due_us, send_reports(guard, now_us));
@@ -378,8 +404,6 @@ int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
         use = TAILQ_NEXT(use, entry);
     bool waits = use != NULL && !stream->full;
     pthread_mutex_unlock(&guard->lock);
-    if (stream->ping_due_us < due_us)
-        due_us = stream->pinged_us + PING_GAP_US;
     if ((waits || (acks_due(guard) && can_confirm(guard))) && now_us + 1000 < due_us)
         due_us = now_us + 1000; /* Wait until the rate limiter's token bucket has refilled. */
     return min_i64(due_us, send_batch(guard, now_us));

@@ -39,11 +39,16 @@ void guard_state_ended(struct guard_state *state, bool fenced)
 
 /* --- Leases and time ---------------------------------------------------------------------------------------------- */
 
+void guard_state_restore_ping(struct guard_state *state, uint64_t sequence, int64_t sent_us)
+{
+    state->pings[sequence % GUARD_PINGS].sequence = sequence;
+    state->pings[sequence % GUARD_PINGS].sent_us = sent_us;
+}
+
 uint64_t guard_state_ping(struct guard_state *state, int64_t now_us)
 {
     uint64_t sequence = state->next_ping++;
-    state->pings[sequence % GUARD_PINGS].sequence = sequence;
-    state->pings[sequence % GUARD_PINGS].sent_us = now_us;
+    guard_state_restore_ping(state, sequence, now_us);
     return sequence;
 }
 

@@ -78,6 +78,9 @@ void guard_state_ended(struct guard_state *state, bool fenced);
 
 /* Records a ping and returns its sequence number. `now_us` must have been read before the ping is sent. */
 uint64_t guard_state_ping(struct guard_state *state, int64_t now_us);
+/* Records again a ping that was sent on the current stream before its admission. `sequence` is the result of
+ * guard_state_ping for `sent_us`. */
+void guard_state_restore_ping(struct guard_state *state, uint64_t sequence, int64_t sent_us);
 /* Applies a pong with its `ttl_ms` and `time_us`. Unknown and duplicate sequence numbers are ignored. */
 void guard_state_pong(struct guard_state *state, uint64_t sequence, uint32_t ttl_ms, int64_t time_us);
 

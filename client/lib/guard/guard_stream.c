@@ -2,9 +2,11 @@
  *
  *   WAITING --link ready--> REGISTERING --registered--> ADMITTED
  *      ^                        |                           |
- *      +--- backoff ------------+---------------------------+   closed, timed out, no renewals, or a protocol violation
+ *      +--- backoff ------------+---------------------------+   closed, or a protocol violation
  *      +--- reconnect delay --------------------------------+   the node has failed: guard_reconnect_delay_us
  *      +--- 5 s ----------------+   an error that needs an operator: FAILED
+ *
+ * No timeout closes a stream. While a step is overdue, the guard also registers at other nodes (guard_hedge.c).
  *
  * A new stream of the same instance resumes after the cache's revision, and the old lease stays valid until it expires.
  * If a message contradicts the known history (an older revision or another epoch), the guard ignores it and closes the
@@ -25,10 +27,9 @@
 #define MOVE_TRIPS 6
 /* Consecutive RESOURCE_EXHAUSTED errors, over a few seconds, after which the node counts as overloaded. */
 #define FULL_REFUSALS 8
-#define PING_RETRY_US 100000 /* Minimum delay of the next ping after a pong without a renewal. */
-/* After a pong without a renewal, the next ping is delayed by the remaining lease divided by this number, but at least
- * by PING_RETRY_US. */
-#define PING_RETRY_DIVISOR 12
+/* A starting point that still catches up with the events tries another node after two leases. That time doubles after
+ * each change, up to this many times, because the point's own link may be the cause. */
+#define SLOW_START_DOUBLINGS_MAX 3
 
 static int64_t lease_us(const struct lapse_guard *guard)
 {
@@ -55,11 +56,13 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
     stream->admitted = true;
     if (registered->lease_ms != 0)
         guard->lease_ms = registered->lease_ms;
-    stream->lease_renewed_us = guard_now_us(guard);
-    guard->timeouts = (struct guard_timeouts){.took_us = stream->lease_renewed_us - stream->opened_us};
+    stream->step_us = guard_now_us(guard);
+    guard->timeouts.took_us = stream->step_us - stream->opened_us;
+    guard->timeouts.given_up = 0;
     guard->pending.attempts = 0;
     guard->failed = false;
     guard_state_connected(&guard->state);
+    guard_state_restore_ping(&guard->state, stream->early_ping, stream->opened_us);
     link_succeeded(guard->client->link);
     guard_set_message(guard, "");
     guard_publish_domains(guard, registered->domains);
@@ -182,9 +185,21 @@ static void apply_event(struct lapse_guard *guard, struct guard_cache *cache, st
         handle_grant_event(guard, cache, event);
 }
 
+/* Returns true if the message repeats a revision that the previous stream has delivered (guard_stream.repeated). */
+static bool skip_repetition(struct lapse_guard *guard, uint64_t epoch, uint64_t revision)
+{
+    struct guard_stream *stream = &guard->stream;
+    const bool repeats = stream->repeated != 0 && epoch == guard->state.epoch && revision >= stream->repeated &&
+                         revision <= guard->state.revision;
+    stream->repeated = repeats && revision < guard->state.revision ? revision : 0;
+    return repeats;
+}
+
 static void handle_event(struct lapse_guard *guard, const struct guard_message *message)
 {
     const struct lapse_event *event = &message->event;
+    if (skip_repetition(guard, message->epoch, event->revision))
+        return;
     bool follows = guard_state_event(&guard->state, message->epoch, event->revision);
     store_hash(guard, message, event->revision);
     guard->stream.event_us = guard->stream.last_contact_us;
@@ -228,6 +243,7 @@ static bool begin_staging(struct lapse_guard *guard)
 static void handle_resync(struct lapse_guard *guard, const char *reason)
 {
     drop_staging(guard);
+    guard->stream.repeated = 0;
     guard_state_resync(&guard->state);
     guard_set_message(guard, reason);
     pthread_mutex_lock(&guard->lock);
@@ -270,13 +286,13 @@ static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_me
     store_hash(guard, message, message->snapshot_end.revision);
     guard_swap_cache(guard, before + 1);
     guard_set_message(guard, "");
-    guard->stream.lease_renewed_us = guard_now_us(guard);
+    guard->stream.step_us = guard_now_us(guard);
 }
 
 /* Applies a progress message. During a snapshot, the message only shows that the node is alive. */
 static void handle_progress(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
 {
-    if (awaits_snapshot(guard))
+    if (awaits_snapshot(guard) || skip_repetition(guard, message->epoch, revision))
         return;
     if (!guard_state_progress(&guard->state, message->epoch, revision))
         guard_stream_cancel(guard, "the node sent a progress notification for an older revision or another epoch");
@@ -291,7 +307,10 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
     struct guard_stream *stream = &guard->stream;
     if (pong->revision != 0)
         handle_progress(guard, message, pong->revision);
-    if (stream->fault.code != LAPSE_OK)
+    /* The pong for a ping that is older than a lease renews nothing, and would overestimate cluster time by that age. */
+    const uint64_t slot = pong->sequence % GUARD_PINGS;
+    if (stream->fault.code != LAPSE_OK || guard->state.pings[slot].sequence != pong->sequence ||
+        stream->last_contact_us - guard->state.pings[slot].sent_us > lease_us(guard))
         return;
     /* Cluster time can advance by `pause_ms` unnoticed while this machine is migrated. Add it, so that grants never
      * expire late. */
@@ -300,15 +319,16 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
     stream->reconnect_window_ms = pong->reconnect_window_ms;
     link_set_standby(guard->client->link, pong->standby_window_ms, guard->instance);
     if (pong->ttl_ms > 0) {
-        if (stream->lease_renewed_us < guard->state.last_contact_us)
-            stream->lease_renewed_us = guard->state.last_contact_us;
-        stream->renewal_deadline_us = stream->late_us = 0;
-    } else {
-        /* A busy node withholds renewals from all its points at the same time. To reduce its load, points with a long
-         * remaining lease retry less often. */
-        int64_t now_us = guard_now_us(guard), part_us = (guard->state.valid_until_us - now_us) / PING_RETRY_DIVISOR;
-        stream->ping_due_us = min_i64(stream->ping_due_us, now_us + max_i64(part_us, PING_RETRY_US));
+        stream->step_us = stream->last_contact_us;
+        stream->late_us = guard->timeouts.slow_starts = 0;
+        guard_hedge_stop(guard);
     }
+    const int64_t left_us = guard->state.valid_until_us - stream->last_contact_us;
+    stream->was_refused = pong->ttl_ms == 0;
+    /* A shortened renewal needs an earlier ping, so that the next renewal arrives before it is overdue. */
+    stream->ping_due_us =
+        min_i64(stream->ping_due_us,
+                stream->last_contact_us + (stream->was_refused ? guard_ping_retry_us(left_us) : left_us * 3 / 8));
     pthread_mutex_lock(&guard->lock);
     if (!guard->sessions.has_had_lease && guard->state.valid_until_us != 0) {
         guard->sessions.has_had_lease = true;
@@ -422,9 +442,11 @@ static void on_message(struct grpc_request *request, struct slice bytes)
     struct lapse_guard *guard = grpc_request_owner(request);
     struct guard_message message;
     struct lapse_error error;
-    if (guard->closing || guard->stream.fault.code != LAPSE_OK)
+    if (guard->closing || (request != guard->stream.request && !guard_hedge_on_message(guard, request)) ||
+        guard->stream.fault.code != LAPSE_OK)
         return;
     guard->stream.last_contact_us = guard_now_us(guard);
+    guard->stream.unanswered_pings = 0;
     if (lapse_is_ok(codec_decode(&schema_guard_message, bytes, &message, &error))) {
         handle_message(guard, &message);
         codec_release(&schema_guard_message, &message);
@@ -438,7 +460,8 @@ static void on_message(struct grpc_request *request, struct slice bytes)
 static void on_writable(struct grpc_request *request)
 {
     struct lapse_guard *guard = grpc_request_owner(request);
-    guard->stream.full = false;
+    if (request == guard->stream.request)
+        guard->stream.full = false;
     guard_wake(guard);
 }
 
@@ -487,6 +510,9 @@ static void schedule_reconnect(struct lapse_guard *guard, bool was_admitted, uin
         retry_slowly(guard);
     else if (reconnect_window_ms > 0 && client_is_transient(code))
         delay_reconnect(guard, reconnect_window_ms);
+    else if (code == LAPSE_ABORTED && guard_hedge_is_running(guard))
+        /* A hedge at the same node has probably replaced the stream, and a new stream would replace that hedge. */
+        client_wait_idle(guard->client, &guard->pending, (GUARD_PING_INTERVAL_US_MIN + guard->timeouts.took_us) / 1000);
     else
         client_wait_again(guard->client, &guard->pending);
 }
@@ -507,20 +533,29 @@ static void record_close_reason(struct lapse_guard *guard, enum lapse_code code,
     guard_set_message(guard, why.message);
 }
 
+static void forget_stream(struct lapse_guard *guard)
+{
+    pthread_mutex_lock(&guard->lock);
+    guard->reconnects += guard->stream.admitted;
+    pthread_mutex_unlock(&guard->lock);
+    guard->stream = (struct guard_stream){.step_us = guard_now_us(guard)};
+    drop_staging(guard);
+    guard_state_disconnected(&guard->state);
+}
+
 static void on_end(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
 {
     struct lapse_guard *guard = grpc_request_owner(request);
+    if (request != guard->stream.request) {
+        guard_hedge_on_end(guard, request, code);
+        return;
+    }
     struct link_connection *connection = guard->stream.connection;
     bool left = guard->stream.fault.code != LAPSE_OK, was_admitted = guard->stream.admitted;
     uint32_t reconnect_window_ms = guard->stream.reconnect_window_ms;
     (void)sent;
     record_close_reason(guard, code, message);
-    guard->stream = (struct guard_stream){0};
-    drop_staging(guard);
-    guard_state_disconnected(&guard->state);
-    pthread_mutex_lock(&guard->lock);
-    guard->reconnects += was_admitted;
-    pthread_mutex_unlock(&guard->lock);
+    forget_stream(guard);
     /* If a node rejects this guard because of the node's own state, another node may accept it. */
     bool is_full = code == LAPSE_RESOURCE_EXHAUSTED && guard->pending.attempts % FULL_REFUSALS == FULL_REFUSALS - 1;
     link_call_ended(connection, (code != LAPSE_UNAVAILABLE && code != LAPSE_DATA_LOSS && !is_full &&
@@ -536,30 +571,55 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     client_process_queue(guard->client);
 }
 
-static const struct grpc_request_handler request_handler = {on_message, on_end, on_writable};
+bool guard_stream_register(struct lapse_guard *guard, struct grpc_request **request,
+                           struct link_connection **connection)
+{
+    static const struct grpc_request_handler handler = {on_message, on_end, on_writable};
+    struct buf registration;
+    buf_init(&registration, LIMIT_MESSAGE_IN);
+    guard_registration(guard, &registration);
+    const lapse_result result = link_stream(guard->client->link, SUBSCRIBE_PATH, buf_slice(&registration), &handler,
+                                            guard, request, connection);
+    buf_free(&registration);
+    return lapse_is_ok(result);
+}
+
+static void begin_stream(struct lapse_guard *guard, struct grpc_request *request, struct link_connection *connection,
+                         int64_t opened_us)
+{
+    const int64_t now_us = guard_now_us(guard);
+    guard->stream = (struct guard_stream){.request = request,
+                                          .connection = connection,
+                                          .opened_us = opened_us,
+                                          .last_contact_us = now_us,
+                                          .step_us = now_us};
+    pthread_mutex_lock(&guard->lock);
+    CHECK(slice_to_cstr(slice_str(link_connection_endpoint(connection)), guard->endpoint, sizeof guard->endpoint));
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
+}
+
+void guard_stream_replace(struct lapse_guard *guard, const struct guard_hedge *hedge)
+{
+    client_wait_end(guard->client, &guard->pending);
+    guard->pending.is_idle = false;
+    forget_stream(guard);
+    begin_stream(guard, hedge->request, hedge->connection, hedge->opened_us);
+    guard->stream.early_ping = hedge->ping;
+    guard->stream.repeated = hedge->revision < guard->state.revision ? hedge->revision : 0;
+}
 
 static void open_stream(struct pending *pending)
 {
     struct lapse_guard *guard = CONTAINER_OF(pending, struct lapse_guard, pending);
-    struct guard_stream *stream = &guard->stream;
-    struct buf registration;
-    buf_init(&registration, LIMIT_MESSAGE_IN);
-    guard_registration(guard, &registration);
-    *stream = (struct guard_stream){.renewal_deadline_us = guard->move_until_us};
-    guard->move_until_us = 0;
-    lapse_result result = link_stream(guard->client->link, SUBSCRIBE_PATH, buf_slice(&registration), &request_handler,
-                                      guard, &stream->request, &stream->connection);
-    buf_free(&registration);
-    if (!lapse_is_ok(result)) {
+    struct grpc_request *request;
+    struct link_connection *connection = NULL;
+    if (!guard_stream_register(guard, &request, &connection)) {
         client_wait_again(guard->client, pending);
         return;
     }
-    stream->opened_us = stream->last_contact_us = guard_now_us(guard);
-    pthread_mutex_lock(&guard->lock);
-    CHECK(slice_to_cstr(slice_str(link_connection_endpoint(stream->connection)), guard->endpoint,
-                        sizeof guard->endpoint));
-    pthread_mutex_unlock(&guard->lock);
-    guard_wake(guard);
+    guard_hedge_cancel(guard, connection); /* A node keeps only the newest stream of an instance. */
+    begin_stream(guard, request, connection, guard_now_us(guard));
 }
 
 static void on_failure(struct pending *pending, const struct lapse_error *why)
@@ -584,12 +644,11 @@ const struct pending_ops guard_pending_ops = {open_stream, give_up, on_failure};
 bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
 {
     struct lapse_guard *guard = arg;
-    int64_t now_us = guard_now_us(guard), left_us = 1000 * guard_state_valid_for_ms(&guard->state, now_us);
+    const int64_t left_us = 1000 * guard_state_valid_for_ms(&guard->state, guard_now_us(guard));
     /* Without a valid lease the guard denies all access anyway, so a move to another node risks nothing. */
     if (guard->closing || guard->state.resyncing || guard->staging != NULL ||
         (left_us > 0 && left_us < MOVE_TRIPS * trip_us))
         return false;
-    guard->move_until_us = left_us > 0 ? now_us + left_us / 2 : 0;
     guard_stream_cancel(guard, why);
     /* A guard that has lost its stream can skip the reconnect delay, because a move requires no handshake. */
     if (guard->pending.waiting && guard->pending.is_idle)
@@ -599,43 +658,55 @@ bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
 
 /* --- Timeouts ----------------------------------------------------------------------------------------------------- */
 
+/* Returns the time from which the stream's next step is overdue, and sets `why` to a description of that step. */
 static int64_t compute_timeout(const struct lapse_guard *guard, const char **why)
 {
     const struct guard_stream *stream = &guard->stream;
-    /* A move gets half of the remaining lease. The other half is reserved for returning to the previous node. */
-    if (stream->renewal_deadline_us != 0) {
-        *why = "timeout waiting for a lease renewal after switching nodes";
-        return stream->renewal_deadline_us;
-    }
-    if (!stream->admitted) {
-        *why = "timeout waiting for the node to register this point";
-        return stream->opened_us + guard_admission_timeout_us(&guard->timeouts, lease_us(guard));
-    }
-    if (!guard->state.complete || guard->state.resyncing) {
+    if (stream->request == NULL && (!guard->pending.waiting || guard->failed))
+        return INT64_MAX;
+    if (stream->admitted && (!guard->state.complete || guard->state.resyncing)) {
         *why = "timeout waiting for the rest of the snapshot";
         return stream->last_contact_us + lease_us(guard);
     }
-    *why = "timeout waiting for a lease renewal";
-    int64_t at_us = stream->lease_renewed_us + guard_renewal_timeout_us(&guard->timeouts, lease_us(guard));
+    *why = stream->admitted ? "timeout waiting for a lease renewal"
+                            : "timeout waiting for the node to register this point";
+    const int64_t since_us =
+        max_i64(stream->step_us, stream->request == NULL ? guard->pending.not_before_ms * 1000 : 0);
+    /* After an event, a node with many points is busy with their acknowledgements, so all of them wait longer. */
+    const uint8_t random = guard->process_id[0];
+    const uint8_t rank = stream->event_us > since_us ? 192 + random / 4 : random / 4 * 3;
+    int64_t at_us =
+        since_us + guard_hedge_delay_us(&guard->timeouts, lease_us(guard), guard->state.valid_until_us - since_us,
+                                        stream->reconnect_window_ms * 1000ll, rank);
     /* The first pong follows the activation, for which the point must first catch up with the events. */
-    if (guard->state.time_us == 0)
-        at_us = max_i64(at_us, stream->event_us + lease_us(guard));
-    /* Allow extra time after an event. A node with many points is then busy with their acknowledgements, but still
-     * healthy. */
-    if (stream->event_us > stream->lease_renewed_us)
-        at_us += min_i64(stream->reconnect_window_ms * 1000ll, lease_us(guard) / 6);
+    if (guard->state.time_us == 0) {
+        const int64_t limit_us = 2 * lease_us(guard) << min_i64(guard->timeouts.slow_starts, SLOW_START_DOUBLINGS_MAX);
+        at_us = max_i64(at_us, min_i64(stream->event_us + lease_us(guard), since_us + limit_us));
+    }
     return at_us + min_i64(stream->late_us, lease_us(guard));
+}
+
+/* Sets the guard's status message while its stream is overdue. */
+static void report_overdue(struct lapse_guard *guard, bool is_overdue, const char *why)
+{
+    struct guard_stream *stream = &guard->stream;
+    char message[LAPSE_ERROR_MESSAGE_SIZE] = "";
+    if (stream->is_overdue == is_overdue || stream->request == NULL || stream->fault.code != LAPSE_OK)
+        return;
+    stream->is_overdue = is_overdue;
+    if (is_overdue)
+        (void)snprintf(message, sizeof message, "%s: %s", link_connection_endpoint(stream->connection), why);
+    guard_set_message(guard, message);
 }
 
 int64_t guard_stream_check_timeout(struct lapse_guard *guard, int64_t now_us)
 {
-    const char *why;
-    if (guard->stream.request == NULL || guard->stream.fault.code != LAPSE_OK)
-        return INT64_MAX;
-    int64_t at_us = compute_timeout(guard, &why);
-    if (now_us < at_us)
-        return at_us;
-    guard->timeouts.given_up += !guard->stream.admitted;
-    guard_stream_cancel(guard, why);
-    return INT64_MAX;
+    const char *why = "";
+    const int64_t at_us = compute_timeout(guard, &why);
+    const int64_t interval_us = now_us < at_us ? 0 : guard_hedge_interval_us(guard->state.valid_until_us - now_us);
+    report_overdue(guard, now_us >= at_us, why);
+    link_hedge(guard->client->link, (uint32_t)(interval_us / 1000));
+    if (now_us < at_us && guard->stream.admitted)
+        guard_hedge_cancel(guard, NULL);
+    return min_i64(now_us < at_us ? at_us : now_us + interval_us, guard_hedge_expire(guard, now_us));
 }

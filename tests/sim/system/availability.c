@@ -20,6 +20,7 @@
 /* The rest of the operating envelope. */
 #define ROUND_TRIP_US_MAX (200 * MILLISECOND)
 #define REVOCATIONS_PER_SECOND_MAX 1000
+#define INTERRUPTION_US_MAX (1500 * MILLISECOND)
 
 /* A batch has few grants, which have long justifications. Its 10 MB occupy the slowest link for more than a lease. */
 #define BATCH_GRANTS 8000
@@ -179,15 +180,76 @@ static void lose_node(void *unused)
     cluster_start_node(node);
 }
 
+/* Waits until the enforcement points have started, and then for a random time that leaves a lease of activity. */
+static void sleep_until_points_run(void)
+{
+    thread_sleep(sim_between(4 * SECOND, max_i64(world.active_until_us - sim_now_us() - 4 * SECOND, 5 * SECOND)));
+}
+
+/* Partitions two nodes from the other nodes, but not from each other or from their clients. */
+static void partition_pair(struct cluster_node *const pair[2], int change)
+{
+    for (const struct cluster_node *other = cluster.nodes; other < cluster.nodes + cluster.n_nodes; other++)
+        for (int i = 0; i < 2 && other != pair[0] && other != pair[1]; i++) {
+            network_route(pair[i]->host, other->host)->partitions += change;
+            network_route(other->host, pair[i]->host)->partitions += change;
+        }
+}
+
+/* Partitions two of five nodes at once, or kills or freezes each of them, for as long as users are active. */
+static void lose_minority(void *unused)
+{
+    const uint32_t first = sim_below(cluster.n_nodes), second = first + 1 + sim_below(cluster.n_nodes - 1);
+    struct cluster_node *const pair[2] = {&cluster.nodes[first], &cluster.nodes[second % cluster.n_nodes]};
+    const bool is_partitioned = sim_chance(35);
+    sleep_until_points_run();
+    sim_trace("%s %s and %s", is_partitioned ? "partitions" : "stops", pair[0]->host->name, pair[1]->host->name);
+    partition_pair(pair, is_partitioned);
+    for (int i = 0; i < 2 && !is_partitioned; i++) {
+        if (sim_chance(25))
+            cluster_kill_node(pair[i]);
+        process_set_paused(pair[i]->process, true);
+    }
+    thread_sleep(max_i64(world.active_until_us - sim_now_us(), 0));
+    partition_pair(pair, -is_partitioned);
+    for (int i = 0; i < 2; i++) {
+        process_set_paused(pair[i]->process, false);
+        cluster_start_node(pair[i]);
+    }
+}
+
+/* Drops all packets between all hosts. A partition does not affect packets in flight, so the routes to distant points
+ * close earlier. That is the worst case, in which the interruption drops a renewal just before it arrives. */
+static void interrupt_network(void *unused)
+{
+    const int64_t duration_us = sim_chance(70) ? INTERRUPTION_US_MAX : sim_between(0, INTERRUPTION_US_MAX);
+    sleep_until_points_run();
+    const uint32_t n_points = world.n_points;
+    for (uint32_t i = 0; i < n_points; i++)
+        network_partition_all(world.points[i].host, 1);
+    thread_sleep(feature_is_enabled(WITH_DISTANT_POINTS) ? ROUND_TRIP_US_MAX / 2 : 0);
+    sim_trace("interrupts the network");
+    network_partition_all(NULL, 1);
+    thread_sleep(duration_us);
+    sim_trace("restores the network");
+    network_partition_all(NULL, -1);
+    for (uint32_t i = 0; i < n_points; i++)
+        network_partition_all(world.points[i].host, -1);
+}
+
 void availability_run(void *unused)
 {
-    struct thread *threads[3], **end = threads;
+    struct thread *threads[5], **end = threads;
     for (uint32_t i = 0; i < cluster.n_nodes && feature_is_enabled(WITH_SLOW_SYNCS); i++)
         cluster.nodes[i].host->sync_us = sim_chance(50) ? MEAN_SYNC_US_MAX : sim_spread(MILLISECOND, MEAN_SYNC_US_MAX);
     if (feature_is_enabled(WITH_SLOW_CATCH_UP))
         *end++ = thread_spawn(catch_up_run, NULL);
     if (feature_is_enabled(WITH_LOST_NODE))
         *end++ = thread_spawn(lose_node, NULL);
+    if (feature_is_enabled(WITH_LOST_MINORITY))
+        *end++ = thread_spawn(lose_minority, NULL);
+    if (feature_is_enabled(WITH_INTERRUPTION))
+        *end++ = thread_spawn(interrupt_network, NULL);
     if (feature_is_enabled(WITH_LARGE_BATCH) && batch_deadline_ms > history_time_ms() + HOUR_MS / 2)
         *end++ = thread_spawn(revoke_batch, NULL);
     if (feature_is_enabled(WITH_SUSTAINED_LOAD)) {

@@ -19,6 +19,8 @@ void features_draw(feature_set with, feature_set without)
                      FEATURE_BIT(WITH_FAR_REGIONS) | FEATURE_BIT(WITH_SNAPSHOTS) | FEATURE_BIT(WITH_TRANSIENT_POINTS) |
                      FEATURE_BIT(WITH_FALSE_HINTS) | FEATURE_BIT(WITH_LOST_HINTS) | FEATURE_BIT(WITH_PREEMPTION));
     enabled = (enabled | with) & ~without;
+    if (feature_is_enabled(WITH_LOST_MINORITY))
+        enabled |= FEATURE_BIT(WITH_FIVE_NODES);
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         if (feature_is_enabled(feature))
             sim_trace("feature: %s", feature_name(feature));

@@ -46,6 +46,8 @@
     X(WITH_DISTANT_POINTS, "distant-points", 0)                                                                        \
     X(WITH_LARGE_BATCH, "large-batch", 0)                                                                              \
     X(WITH_SLOW_SYNCS, "slow-syncs", 0)                                                                                \
+    X(WITH_INTERRUPTION, "interruption", 0)                                                                            \
+    X(WITH_LOST_MINORITY, "lost-minority", 0)                                                                          \
     X(WITH_LOST_NODE, "lost-node", 0)                                                                                  \
     X(WITH_SLOW_CATCH_UP, "slow-catch-up", 0)
 

@@ -46,6 +46,10 @@ system_tests = {
   'sim of G11 with a lost node': ['--seeds', '4', '--with', 'sustained-load,lost-node'],
   'sim of G11 with slow syncs': ['--seeds', '4', '--with', 'sustained-load,slow-syncs,lost-node'],
   'sim of G11 with a slow catch-up': ['--first', '2', '--seeds', '3', '--with', 'sustained-load,slow-catch-up'],
+  'sim of G11 with an interruption': ['--seeds', '6', '--with', 'interruption'],
+  'sim of G11 with an interruption and distant points': ['--seeds', '6', '--with', 'interruption,distant-points'],
+  'sim of G11 with a lost minority': ['--seeds', '6', '--with', 'lost-minority'],
+  'sim of G11 with a lost minority and distant points': ['--seeds', '6', '--with', 'lost-minority,distant-points'],
   'sim of G5 under load and faults': ['--seeds', '4', '--with', 'sustained-load,distant-points,node-kill,point-partition,point-pause'],
   'sim of the system is deterministic': ['--first', '6001', '--seeds', '15', '--twice'],
 }

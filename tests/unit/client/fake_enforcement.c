@@ -321,6 +321,9 @@ static void on_registration(struct fake_edge_node *node, struct grpc_call *call,
 static void on_ping(struct fake_edge_node *node, struct grpc_call *call, uint64_t sequence)
 {
     struct fake_edge *edge = node->edge;
+    const struct fake_stream *stream = grpc_call_data(call);
+    if (stream == NULL || stream->sent == UINT32_MAX)
+        return; /* The point is not registered. */
     edge->messages.n_pings++;
     if (edge->mute || node->mute)
         return;

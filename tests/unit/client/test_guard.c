@@ -418,12 +418,14 @@ Test(guard, pings_slowly_after_a_pong_without_a_renewal_while_its_lease_lasts)
     struct fixture f;
     prepare(&f);
     SET(f.edge, ttl_ms, 60000);
+    const int64_t opened_ms = clock_boot_ms();
     open_guard(&f);
     ready(&f);
     SET(f.edge, ttl_ms, 0);
-    WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2 || f.edge->messages.n_pings > 20);
+    WAIT_FOR(f.edge, f.edge->messages.n_pings >= 10);
     pthread_mutex_lock(&f.edge->lock);
-    expect_leq(f.edge->messages.n_pings, 7, "one in each third of its lease, as ever");
+    expect_leq(f.edge->messages.n_pings, 2 * f.edge->messages.n_registrations + (clock_boot_ms() - opened_ms) / 225,
+               "two at the start of each stream, and then at the usual interval");
     pthread_mutex_unlock(&f.edge->lock);
     end(&f);
 }
@@ -450,7 +452,7 @@ Test(guard, gives_an_overloaded_node_more_time_after_an_event_and_then_leaves)
     ready(&f);
     SET(f.edge, mute, true);
     fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    expect_geq(registered_ms(&f, 2) - opened_ms, 2450, "five sixths of its lease, not two thirds");
+    expect_geq(registered_ms(&f, 2) - opened_ms, 1950, "two thirds of its lease, not one third");
     end(&f);
 }
 
@@ -461,10 +463,46 @@ Test(guard, waits_longer_for_the_next_node_when_one_did_not_admit_it_within_its_
     f.options.lease_ms = 1000;
     SET(f.edge, holds_registrations, true);
     open_guard(&f);
-    (void)registered_ms(&f, 1);
-    int64_t second_ms = registered_ms(&f, 2);
-    expect_geq(registered_ms(&f, 3) - second_ms, 1900);
+    const int64_t third_ms = registered_ms(&f, 3); /* The first is the stream, and the others are hedges. */
+    expect_geq(registered_ms(&f, 4) - third_ms, 1900);
     SET(f.edge, holds_registrations, false);
+    end(&f);
+}
+
+Test(guard, keeps_its_stream_while_no_node_admits_it_and_resumes_there)
+{
+    struct fixture f;
+    begin(&f);
+    const uint64_t reconnects = status_of(&f).reconnects;
+    SET(f.edge, holds_registrations, true);
+    SET(f.edge, ttl_ms, 0);
+    WAIT_FOR(&f.seen, f.seen.state == LAPSE_GUARD_STALE);
+    WAIT_FOR(f.edge, f.edge->messages.n_registrations >= 2);
+    expect_eq(status_of(&f).reconnects, reconnects);
+    WAIT_UNTIL(strstr(status_of(&f).message, "timeout waiting for a lease renewal") != NULL);
+    SET(f.edge, ttl_ms, 3000);
+    ready(&f);
+    expect(permits(&f));
+    end(&f);
+}
+
+Test(guard, a_starting_guard_that_gets_events_but_no_lease_tries_another_node)
+{
+    struct fixture f;
+    prepare(&f);
+    f.options.lease_ms = 1000;
+    fake_edge_mute(f.node, true);
+    struct fake_edge_node *other = fake_edge_start(f.edge, 0);
+    const uint16_t port = fake_edge_port(other);
+    f.options.client.endpoints = fake_edge_endpoints(f.edge);
+    fake_edge_stop(other);
+    open_guard(&f);
+    WAIT_UNTIL(fake_edge_streams(f.node) > 0);
+    (void)fake_edge_start(f.edge, port);
+    for (int i = 0; !permits(&f); i++, usleep(20000)) {
+        expect_lt(i, 3000, "the guard has stayed at its node");
+        fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .action = "write"});
+    }
     end(&f);
 }
 

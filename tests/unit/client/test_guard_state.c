@@ -330,13 +330,26 @@ Test(guard_timeouts, the_wait_for_a_node_is_bounded)
     struct guard_timeouts timeouts = {.given_up = UINT32_MAX, .took_us = 100 * SECOND};
     expect_eq(guard_admission_timeout_us(&timeouts, SECOND), GUARD_TIMEOUT_US_MAX);
     expect_eq(guard_admission_timeout_us(&timeouts, 60 * SECOND), 60 * SECOND);
-    expect_eq(guard_renewal_timeout_us(&timeouts, 3 * SECOND), 3 * SECOND, "at most one lease without renewals");
+    expect_eq(guard_hedge_delay_us(&timeouts, 3 * SECOND, 0, 0, 0), 3 * SECOND, "at most one lease without renewals");
 }
 
-Test(guard_timeouts, where_admissions_are_quick_a_third_of_the_lease_is_left_for_a_better_node)
+Test(guard_timeouts, only_leases_near_the_default_need_more_than_three_pings)
 {
-    struct guard_timeouts timeouts = {.took_us = SECOND / 100};
-    expect_eq(guard_renewal_timeout_us(&timeouts, 3 * SECOND), 2 * SECOND);
+    expect_eq(guard_ping_interval_us(SECOND), SECOND / 4);
+    expect_eq(guard_ping_interval_us(3 * SECOND), SECOND / 4);
+    expect_eq(guard_ping_interval_us(4 * SECOND), SECOND / 2);
+    expect_eq(guard_ping_interval_us(6 * SECOND), 2 * SECOND);
+}
+
+Test(guard_timeouts, other_nodes_are_tried_after_a_missed_renewal_and_well_before_the_lease_expires)
+{
+    const struct guard_timeouts timeouts = {.took_us = SECOND / 100};
+    for (int64_t lease_us = SECOND; lease_us <= 60 * SECOND; lease_us += SECOND) {
+        const int64_t first_us = guard_hedge_delay_us(&timeouts, lease_us, lease_us, 0, 255);
+        expect(first_us > guard_ping_interval_us(lease_us) * 11 / 10 && first_us <= lease_us / 2);
+        expect_leq(guard_hedge_delay_us(&timeouts, lease_us, lease_us, 100 * SECOND, 255), lease_us * 5 / 6 + 1);
+        expect_leq(guard_hedge_delay_us(&timeouts, lease_us, SECOND, 0, 0), SECOND / 2);
+    }
 }
 
 /* 6,700 points with leases of 15 s, whose pings are spread evenly. */

@@ -1,0 +1,98 @@
+#!/usr/bin/python3
+"""Tests G11 with real processes when the network is interrupted, and when two of five nodes fail together. The leases
+are long enough for a busy machine. The simulator checks the same conditions with the default lease."""
+
+import pathlib
+import sys
+import time
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+
+import network  # noqa: E402
+from harness import LONG_LEASES, Cluster, eventually, load_tests  # noqa: E402, F401
+from probe import WithProbes  # noqa: E402
+
+INTERRUPTION_S = 1.5
+
+
+class WithBystander(WithProbes):
+    """Runs each node and one guard in a network namespace. The guard protects a grant that stays valid."""
+
+    n_nodes = 3
+
+    def make_cluster(self):
+        self.network = network.Network(self.n_nodes + 1)
+        self.addCleanup(self.network.close)
+        *self.at_nodes, self.at_guard = self.network.places
+        places = [(place.address, place.command) for place in self.at_nodes]
+        return Cluster(nodes=self.n_nodes, settings=LONG_LEASES, places=places)
+
+    def start_guard(self, lease_ms):
+        """Starts a guard, and opens the bystander's session."""
+        self.guard = self.probe("edge", place=self.at_guard.command, lease_ms=lease_ms, pause_us=2000).wait_deciding()
+        self.valid, self.doomed = self.grant([self.guard]), self.grant([self.guard])
+        self.assertTrue(self.guard.session(self.valid))
+        self.started_ns = time.monotonic_ns()
+
+    def assert_available(self, node):
+        """Checks that a revocation at `node` is enforced, and that the bystander's access was never interrupted."""
+        response, returned_ns = self.revoke_until_ok(self.doomed, lambda: node)
+        self.verdicts.revoked(self.doomed, returned_ns, [self.guard])
+        self.assertEqual(response.barrier.lease_expired, 0)
+        self.guard.wait_permits(self.valid, returned_ns)
+        self.assertEqual([each for each in self.guard.changes(self.valid, self.started_ns) if not each["permit"]], [])
+        self.assertEqual(self.guard.heard("end_session"), [])
+
+
+class Interruption(WithBystander):
+    def test_G11_a_guard_keeps_its_stream_and_its_sessions_through_a_total_interruption(self):
+        self.start_guard(lease_ms=60000)
+        reconnects = self.guard.status()["reconnects"]
+        for i, place in enumerate(self.network.places):
+            self.network.cut([place], self.network.places[:i])
+        self.assertTrue(self.guard.session(self.valid))  # The report of this session stays unacknowledged.
+        time.sleep(INTERRUPTION_S)
+        self.network.heal()
+        self.assertEqual(self.guard.status()["reconnects"], reconnects)
+        self.assert_available(self.cluster.leader())
+
+
+class LostMinority(WithBystander):
+    n_nodes = 5
+
+    def lose_the_nodes_of_both_connections(self, fail):
+        """Calls `fail` with the node of the guard's stream and the node of its standby connection."""
+        nodes = self.cluster.nodes
+        self.start_guard(lease_ms=12000)
+        standby = eventually(
+            "the guard has a standby connection",
+            lambda: next((node for node in nodes if node.metric("lapse_standby_connections")), None),
+        )
+        endpoint = self.guard.status()["endpoint"]
+        healthy = {node.endpoint: node for node in nodes if node is not standby and node.endpoint != endpoint}
+        fail([node for node in nodes if node.endpoint not in healthy])
+        self.assert_available(
+            eventually("the guard uses a healthy node", lambda: healthy.get(self.guard.status()["endpoint"]))
+        )
+
+    def freeze(self, victims):
+        for node in victims:
+            node.pause()
+            self.addCleanup(node.resume)
+
+    def partition(self, victims):
+        places = [self.at_nodes[node.id - 1] for node in victims]
+        self.network.cut(places, [place for place in self.at_nodes if place not in places])
+        self.addCleanup(self.network.heal)
+
+    def test_G11_a_guard_keeps_its_lease_when_two_of_five_nodes_freeze(self):
+        self.lose_the_nodes_of_both_connections(self.freeze)
+
+    def test_G11_a_guard_keeps_its_lease_when_two_of_five_nodes_are_partitioned(self):
+        self.lose_the_nodes_of_both_connections(self.partition)
+
+
+if __name__ == "__main__":
+    network.enter()
+    unittest.main(verbosity=2)
