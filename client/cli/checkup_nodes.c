@@ -196,6 +196,9 @@ static void check_latency(struct checkup *checkup, uint64_t id)
         const struct lapse_node_status *observed = find_member(node, id);
         if (observed == NULL || node->status.verdict[0] == '\0' || strcmp(observed->link, "unreachable") == 0)
             continue;
+        /* A node that is cut off from the quorum observes all other nodes as faulty. */
+        if (!node->serves && checkup->best->serves && node->status.node_id != id)
+            continue;
         round_trip_us = observed->round_trip_us > round_trip_us ? observed->round_trip_us : round_trip_us;
         if (member == NULL || (find_remedy(member->condition) == NULL &&
                                (find_remedy(observed->condition) != NULL || node->status.node_id == id)))

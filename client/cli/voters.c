@@ -23,6 +23,16 @@ struct voters {
     uint32_t n;
 };
 
+/* A leader of 0.5.0 can fill a slow link with resent entries, so a node that has all entries may still be cut off. */
+static bool serves_quorum_read(struct lapse_client *client)
+{
+    struct lapse_found found;
+    if (!lapse_is_ok(lapse_find(client, NULL, NODE_TIMEOUT_MS, &found, NULL)))
+        return false;
+    lapse_found_free(&found);
+    return true;
+}
+
 static void query_log_index(const struct cli *cli, const char *endpoint, const struct lapse_cluster_status *cluster,
                             struct voters *voters)
 {
@@ -33,7 +43,7 @@ static void query_log_index(const struct cli *cli, const char *endpoint, const s
                                                  .fixed_endpoints = true};
     struct lapse_client *client = NULL;
     struct lapse_cluster_status status;
-    if (lapse_is_ok(lapse_client_new(&options, &client, NULL)) &&
+    if (lapse_is_ok(lapse_client_new(&options, &client, NULL)) && serves_quorum_read(client) &&
         lapse_is_ok(lapse_cluster_status(client, NULL, NODE_TIMEOUT_MS, &status, NULL))) {
         const bool is_same_cluster = strcmp(status.cluster, cluster->cluster) == 0 && status.epoch == cluster->epoch;
         for (struct voter *voter = voters->list; voter < voters->list + voters->n; voter++)
@@ -75,7 +85,7 @@ static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_stat
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the number of connected voters is %u, not %" PRId64, voters->n,
                           wanted);
     if (status->leader_id == 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "the voters are connected, but no leader is elected");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the voters are connected, but the responding node has no leader");
     if (status->verdict[0] == '\0')
         query_each_node(cli, status, voters);
     for (const struct voter *voter = voters->list; voter < voters->list + voters->n; voter++)

@@ -519,8 +519,8 @@ static void refuse_without_quorum(struct core_call *call)
     else if (has_leader(call))
         why = "timeout: no quorum responded. Retry, or check `lapse cluster status`";
     else if (reaches_majority(call->core))
-        why = "no leader yet: more than half of the nodes are running and connected, but no election has succeeded. "
-              "Retry, or check `lapse cluster status` for slow disks, pauses and network problems";
+        why = "no leader yet, although this node reaches more than half of the nodes. Retry, or check `lapse cluster "
+              "status` for slow disks, pauses and network problems";
     core_call_refuse(call, LAPSE_UNAVAILABLE, why);
 }
 

@@ -31,8 +31,7 @@ static void measure_pauses(struct core_health *health, int64_t now_ms)
     const int64_t now_s = now_ms / 1000;
     struct health_second *current = &health->seconds[now_s % HEALTH_PAUSE_SECONDS];
     health->round_ms = now_ms;
-    if (pause_ms >= RESPONSE_MS)
-        health->awake_ms = now_ms;
+    health->was_late = pause_ms >= RESPONSE_MS;
     if (current->second != now_s)
         *current = (struct health_second){.second = now_s};
     current->pause_ms = clamp_u32(max_i64(current->pause_ms, pause_ms));
@@ -84,13 +83,12 @@ static uint64_t get_own_log_index(const struct replica_status *status)
 
 /* --- The other members -------------------------------------------------------------------------------------------- */
 
-/* Returns the time for which a response has been overdue, without the time before this node's own last pause. */
-static int64_t compute_overdue_ms(const struct core_health *health, const struct replica_peer_status *peer)
+/* Returns the time for which a response has been overdue, or 0. */
+static int64_t compute_overdue_ms(const struct health_peer *peer, const struct replica_peer_status *status)
 {
-    if (peer->awaited_us == 0)
+    if (status->awaited_us == 0 || status->awaited_us != peer->awaited_us)
         return 0;
-    const int64_t waited_ms = health->round_ms - max_i64(peer->awaited_us / 1000, health->awake_ms);
-    return max_i64(waited_ms - RESPONSE_MS - 2 * peer->round_trip_us / 1000, 0);
+    return max_i64(peer->waited_ms - RESPONSE_MS - 2 * status->round_trip_us / 1000, 0);
 }
 
 /* Records whether the member's response is overdue, and returns true if that has happened repeatedly. */
@@ -100,7 +98,13 @@ static bool measure_member(struct core *core, uint64_t id, struct health_peer *p
     struct peer_last_hello hello = {0};
     if (peer->id != id || peer->life != status.life)
         *peer = (struct health_peer){.id = id, .life = status.life, .started_ms = core->health.round_ms};
-    peer->overdue_rounds = peer->overdue_rounds << 1 | (compute_overdue_ms(&core->health, &status) > 0);
+    /* A response may have arrived unread during a pause of this node, so a late round adds no waiting time. */
+    if (status.awaited_us != peer->awaited_us)
+        peer->waited_ms = core->health.was_late ? 0 : core->health.round_ms - status.awaited_us / 1000;
+    else if (!core->health.was_late)
+        peer->waited_ms += HEALTH_ROUND_MS;
+    peer->awaited_us = status.awaited_us;
+    peer->overdue_rounds = peer->overdue_rounds << 1 | (compute_overdue_ms(peer, &status) > 0);
     /* The delays of a member that has paused are no evidence of a network problem. */
     const bool has_paused = peers_last_hello(core->peers, id, &hello) && hello.health.pause_ms >= RESPONSE_MS;
     return !has_paused && __builtin_popcountll(peer->overdue_rounds) >= OVERDUE_ROUNDS_MIN;
@@ -146,7 +150,7 @@ static void fill_peer(const struct core *core, uint64_t term, const struct healt
     if (!member->is_connected)
         return;
     member->is_new = peer->life != status.life || core->health.round_ms - peer->started_ms < NEW_MEMBER_MS;
-    member->overdue_ms = compute_overdue_ms(&core->health, &status);
+    member->overdue_ms = compute_overdue_ms(peer, &status);
     member->round_trip_us = status.round_trip_us;
     member->health = hello.health;
     /* Release 0.5.0 reports only its durable position, whose entries match the leader's if it is in the same term. */

@@ -18,13 +18,15 @@ struct core;
 struct health_peer {
     uint64_t id, life;
     int64_t started_ms;      /* Boot time at which its process `life` was first observed. */
+    int64_t awaited_us;      /* replica_peer_status.awaited_us in the last round. */
+    int64_t waited_ms;       /* Time for which that response has been awaited, without the pauses of this node. */
     uint64_t overdue_rounds; /* Bit i is set if its response was overdue i rounds ago. */
 };
 
 /* The state of the measurements, which starts zeroed. All times are boot times. */
 struct core_health {
     int64_t round_ms; /* Time of the last round, or 0. */
-    int64_t awake_ms; /* The event loop has run without a pause since this time. */
+    bool was_late;    /* A pause of this node preceded the last round. */
     struct health_second {
         int64_t second;
         uint32_t pause_ms, long_pauses;

@@ -42,7 +42,7 @@ static void set_condition(struct diagnosis_member *member, enum member_condition
     member->condition = condition;
 }
 
-static void evaluate_member(struct diagnosis_member *member)
+static void evaluate_member(struct diagnosis_member *member, bool can_send)
 {
     const struct peer_health *health = &member->health;
     const bool is_stalled = health->disk_stalled_ms >= DISK_STALLED_MS;
@@ -51,10 +51,10 @@ static void evaluate_member(struct diagnosis_member *member)
     member->problem[0] = '\0';
     if (!member->is_connected)
         set_condition(member, MEMBER_UNREACHABLE, "is unreachable");
-    else if (member->overdue_ms >= UNRESPONSIVE_MS)
-        set_condition(member, MEMBER_UNRESPONSIVE, "has not responded for %" PRId64 " s", member->overdue_ms / 1000);
     else if (is_stalled)
         set_condition(member, MEMBER_DISK_STALLED, "has not completed a sync for %u s", health->disk_stalled_ms / 1000);
+    else if (can_send && member->overdue_ms >= UNRESPONSIVE_MS)
+        set_condition(member, MEMBER_UNRESPONSIVE, "has not responded for %" PRId64 " s", member->overdue_ms / 1000);
     else if (health->sync_us > SLOW_SYNC_US)
         set_condition(member, MEMBER_DISK_SLOW, "needs %u ms per sync", health->sync_us / 1000);
     else if (health->long_pauses >= LONG_PAUSES_MIN)
@@ -156,7 +156,7 @@ static void write_verdict(struct diagnosis *diagnosis)
     else if (!is_available)
         append_verdict(diagnosis, "node %" PRIu64 " reaches %u of %u voters, but %s", diagnosis->self,
                        voters.responding, voters.all,
-                       diagnosis->leader == 0 ? "no leader is elected" : "cannot complete a quorum read");
+                       diagnosis->leader == 0 ? "has no leader" : "cannot complete a quorum read");
     else if (tolerated > 0)
         append_verdict(diagnosis, "%d %sfailure%s can be tolerated", tolerated, is_degraded ? "further " : "",
                        tolerated == 1 ? "" : "s");
@@ -167,8 +167,13 @@ static void write_verdict(struct diagnosis *diagnosis)
 void diagnosis_evaluate(struct diagnosis *diagnosis)
 {
     CHECK(diagnosis->n_members <= LIMIT_PEERS);
+    /* A node sends no frames while a vote waits for its stalled disk, so it cannot expect responses. */
+    bool can_send = true;
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
-        evaluate_member(&diagnosis->members[i]);
+        if (diagnosis->members[i].id == diagnosis->self)
+            can_send = diagnosis->members[i].health.disk_stalled_ms < UNRESPONSIVE_MS;
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        evaluate_member(&diagnosis->members[i], can_send);
     while (attribute_bad_links(diagnosis))
         continue;
     write_verdict(diagnosis);

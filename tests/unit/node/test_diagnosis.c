@@ -46,6 +46,15 @@ Test(diagnosis, the_cause_is_reported_instead_of_its_symptoms)
     expect_eq(faulty->sync_us, 7000000);
 }
 
+Test(diagnosis, a_node_whose_vote_waits_for_its_disk_does_not_report_the_others_as_unresponsive)
+{
+    struct diagnosis diagnosis = create_healthy(3);
+    diagnosis.members[0].overdue_ms = diagnosis.members[1].overdue_ms = 4000;
+    diagnosis.members[2].health.disk_stalled_ms = 5000;
+    expect_verdict(&diagnosis,
+                   "degraded: node 3 has not completed a sync for 5 s; no further failure can be tolerated");
+}
+
 Test(diagnosis, a_node_with_a_lossy_network_does_not_make_the_others_look_faulty)
 {
     struct diagnosis diagnosis = create_healthy(5);
@@ -72,8 +81,7 @@ Test(diagnosis, failing_elections_differ_from_missing_nodes)
     struct diagnosis diagnosis = create_healthy(3);
     diagnosis.leader = 0;
     diagnosis.members[0].is_connected = false;
-    expect_verdict(&diagnosis,
-                   "unavailable: node 1 is unreachable; node 3 reaches 2 of 3 voters, but no leader is elected");
+    expect_verdict(&diagnosis, "unavailable: node 1 is unreachable; node 3 reaches 2 of 3 voters, but has no leader");
     expect(diagnosis_reaches_majority(&diagnosis));
     diagnosis.members[1].overdue_ms = 2500;
     expect_verdict(
