@@ -24,5 +24,7 @@ test('fault paused machine', python, args: [files('test_paused_machine.py')], su
 hung_disk = shared_module('hung-disk', 'hung_disk.c', override_options: ['b_sanitize=none'], dependencies: dependency('dl'))
 test('fault hung disk', python, args: [files('test_hung_disk.py')], suite: ['fault', 'once'], timeout: 1800, priority: 1, env: fault_env,
   depends: [lapsed, guard_probe, hung_disk])
+test('fault degraded nodes', python, args: [files('test_degraded_nodes.py')], suite: ['fault', 'once'], timeout: 1800, env: fault_env,
+  depends: [lapsed, lapse_exe, hung_disk])
 # This test uses the sandbox and the deployment of the chaos tests, and is skipped without root.
 test('fault matrix', python, args: [files('test_matrix.py')], suite: ['fault', 'once'], timeout: 1800, priority: 1, env: fault_env, depends: [lapsed, lapse_exe])

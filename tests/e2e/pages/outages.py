@@ -24,6 +24,17 @@ class Outages(Pages):
         print(f'"{words}" after {took_s:.1f} s')
         self.assertLess(took_s, limit_s if is_machine_quiet() else limit_s + 10)
 
+    def test_the_cluster_page_names_a_node_that_does_not_respond(self):
+        cluster = self.cluster_of(3)
+        frozen = cluster.nodes[2]
+        operator = self.visitor(cluster, "operator")
+        operator.go("cluster")
+        operator.sees("Disk sync", "Longest pause", "Round trip")
+        frozen.pause()
+        self.addCleanup(frozen.resume)
+        operator.sees("Node 3 has not responded for")
+        self.assertNotIn("All is well", operator.text())
+
     def test_without_a_quorum_a_banner_lists_the_unreachable_nodes_and_no_button_hangs(self):
         cluster = self.cluster_of(3)
         cluster.request_active(resource="db/prod/stock")
