@@ -17,8 +17,8 @@
 #include "base/log.h"
 #include "base/minmax.h"
 
-/* Bounds of the timeout of a request. A late response is discarded, so the timeout doubles whenever it expires, and then
- * follows the actual response time. A slow link or disk would otherwise prevent all progress. */
+/* Bounds of the timeout of a request. A late response is discarded, so the timeout doubles whenever it expires, and
+ * then follows the actual response time. A slow link or disk would otherwise prevent all progress. */
 #define TIMEOUT_US_MIN (2ll * 1000 * 1000)
 #define TIMEOUT_US_MAX (16ll * 1000 * 1000)
 /* Pause after all peers were tried without success. */

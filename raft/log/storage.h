@@ -75,8 +75,8 @@ struct storage_job {
     uint64_t offset;
     struct blob *chunk; /* Bytes of a snapshot file: the output of READ, and the input of RECEIVE. */
     bool last;          /* `chunk` ends the file. Output of READ, and input of RECEIVE. */
-    /* Output of READ and BACKUP_SAVE: the file's size. Input of BACKUP_SAVE and RECEIVE: an upper bound of that
-     * size. Input of READ: the maximum size of the chunk, which is capped at LIMIT_SNAPSHOT_CHUNK; 0 selects the cap. */
+    /* Output of READ and BACKUP_SAVE: the file's size. Input of BACKUP_SAVE and RECEIVE: an upper bound of that size.
+     * Input of READ: the maximum size of the chunk, which is capped at LIMIT_SNAPSHOT_CHUNK; 0 selects the cap. */
     uint64_t size;
     uint32_t checksum;   /* Output of BACKUP_SAVE: the CRC-32 of the whole file. */
     struct store *store; /* Output of RESTORE. */

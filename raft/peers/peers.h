@@ -43,7 +43,8 @@ struct peers_handler {
      * accepted. The callback may block for a small write, and must not call any function of this module. */
     lapse_result (*on_directory)(void *arg, uint64_t id, const struct directory_claim *claim,
                                  struct lapse_error *error);
-    /* Receives later reports of the peer's directory on an established link, if its position has advanced. May be NULL. */
+    /* Receives later reports of the peer's directory on an established link, if its position has advanced. May be
+     * NULL. */
     void (*on_progress)(void *arg, uint64_t id, const struct directory_claim *claim);
     /* Returns true if a node whose highest feature level is `level` is too old for the cluster. The node is then
      * rejected with that reason. If the callback is NULL, no node is too old. The callback must not call any function

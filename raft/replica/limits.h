@@ -6,8 +6,8 @@
  * tries another node. The node resends commands meanwhile, so this limit is far below LIMIT_REQUEST_ID_WINDOW_MS, the
  * time for which duplicates are detected. */
 #define LIMIT_MAJORITY_MS 60000
-/* Maximum size of a new Raft log entry. An entry cannot be split, and delays the heartbeats that follow it by up to 66 ms
- * on a link of 16 Mbit/s. Entries of 0.5.0 have up to 1 MiB. */
+/* Maximum size of a new Raft log entry. An entry cannot be split, and delays the heartbeats that follow it by up to 66
+ * ms on a link of 16 Mbit/s. Entries of 0.5.0 have up to 1 MiB. */
 #define LIMIT_ENTRY_BYTES (128u * 1024)
 /* Maximum size of the forwarded commands in each of the leader's two queues: one for commands that remove access, and
  * one for all other commands (raft/replica/replica_batch.c). */
@@ -16,8 +16,8 @@
  * about 500 commands (10 ms of work), which allows 10,000 commands per second if a commit takes 50 ms. */
 #define LIMIT_OTHERS_AHEAD_BYTES (128u * 1024)
 /* Maximum growth of the log, as a multiple of raft.snapshot-bytes, while a snapshot waits for the audit database or a
- * follower to catch up. Beyond it the log is compacted anyway, which leaves a gap in the audit log, or makes the follower
- * need a snapshot. */
+ * follower to catch up. Beyond it the log is compacted anyway, which leaves a gap in the audit log, or makes the
+ * follower need a snapshot. */
 #define LIMIT_LOG_HELD_SNAPSHOTS 3u
 
 #endif

@@ -98,7 +98,8 @@ struct writes {
     uint64_t next_sequence;
     int64_t due_us;              /* No deadline or resend is due before this time. */
     uint64_t sent_to, sent_term; /* The leader, and its term, to which the SENT writes went. */
-    /* The read that determines whether overdue writes were lost, and its start time, which is 0 if it is not pending. */
+    /* The read that determines whether overdue writes were lost, and its start time, which is 0 if it is not
+     * pending. */
     struct replica_read loss_check;
     int64_t loss_check_us;
 };

@@ -3,7 +3,8 @@
 
 #include "base/check.h"
 
-/* Maximum time for which entries that were read from the disk stay in memory until a follower's link has carried them. */
+/* Maximum time for which entries that were read from the disk stay in memory until a follower's link has carried
+ * them. */
 #define RELOADED_US_MAX (2000ll * 1000)
 
 struct storage_job *replica_job(enum storage_job_type type)

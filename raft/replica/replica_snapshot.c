@@ -106,8 +106,8 @@ static bool has_turn(const struct replica *replica)
 
 /* --- Taking a snapshot -------------------------------------------------------------------------------------------- */
 
-/* Returns true if a follower that is catching up still needs entries that the pending compaction would drop. It would then need
- * another snapshot, and on a slow link each snapshot could be obsolete before it has arrived. */
+/* Returns true if a follower that is catching up still needs entries that the pending compaction would drop. It would
+ * then need another snapshot, and on a slow link each snapshot could be obsolete before it has arrived. */
 static bool is_needed_by_follower(const struct replica *replica)
 {
     if (replica->state != REPLICA_LEADER || replica->low_on_space)

@@ -29,8 +29,8 @@
 
 /* Initial size of a write's buffer, which is large enough for most commands. */
 #define USUAL_COMMAND_BYTES 512u
-/* Base time after which a forwarded write is overdue. Three round trips are added to it: one to the leader, one from the leader to a majority, and one
- * for packet loss. */
+/* Base time after which a forwarded write is overdue. Three round trips are added to it: one to the leader, one from
+ * the leader to a majority, and one for packet loss. */
 #define RESEND_US (200ll * 1000)
 #define RESEND_DOUBLINGS 4u
 /* Timeout of the read that checks for lost writes. A read that has timed out is repeated. */

@@ -4,7 +4,8 @@
 
 #define PIECE_BYTES (1024u * 1024)
 #define PIECE_ENTRIES 4096u
-/* Maximum size of the entries that a follower has not acknowledged, which it must hold in memory until they are synced. */
+/* Maximum size of the entries that a follower has not acknowledged, which it must hold in memory until they are
+ * synced. */
 #define UNSYNCED_BYTES_MAX (8u * 1024 * 1024)
 /* After this many consecutive rejections, the follower's log has diverged. libraft then searches for the matching index
  * one entry at a time, so only one entry is sent per attempt. */

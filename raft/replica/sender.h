@@ -15,8 +15,8 @@
  *   from the disk.
  * - A new commit index is sent immediately in an empty AppendEntries, instead of with the next heartbeat.
  *
- * The functions are pure and receive timestamps and the acknowledged index as arguments. Only a leader uses them, for one
- * term at a time. */
+ * The functions are pure and receive timestamps and the acknowledged index as arguments. Only a leader uses them, for
+ * one term at a time. */
 #ifndef LAPSE_RAFT_REPLICA_SENDER_H
 #define LAPSE_RAFT_REPLICA_SENDER_H
 

@@ -41,8 +41,8 @@ struct transfer_send {
     uint64_t read, acked; /* Byte offsets up to which the file was read, and acknowledged by the follower. */
     bool reading;
     int64_t progress_us, checked_us;
-    /* Timestamp of the latest frame when the transfer was last probed or rewound. A repeated acknowledgement shows a loss
-     * only if it echoes a later timestamp. */
+    /* Timestamp of the latest frame when the transfer was last probed or rewound. A repeated acknowledgement shows a
+     * loss only if it echoes a later timestamp. */
     uint64_t retry_stamp;
     int64_t quiet_until_us; /* Earliest start of the next transfer. */
 };

@@ -30,7 +30,8 @@ struct fixture_node {
     bool cut_off;                     /* The node neither sends nor receives frames. */
     bool is_mute;                     /* The node receives frames, but its own frames are lost. */
     bool hold_disk;
-    /* Duration of a sync, or 0. As on a real disk, adjacent jobs of one type share a write, and a vote has two syncs. */
+    /* Duration of a sync, or 0. As on a real disk, adjacent jobs of one type share a write, and a vote has two
+     * syncs. */
     int64_t sync_us;
     int64_t synced_us;        /* Time at which the write in progress completes. */
     uint32_t n_syncing;       /* Number of jobs in that write. */
