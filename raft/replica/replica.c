@@ -141,7 +141,7 @@ void replica_end_waiting(struct replica *replica)
 void replica_finish(struct replica *replica)
 {
     fail_waiting(replica, "this node has stopped");
-    replica_reads_finish(replica);
+    replica_reads_finish(replica, INT64_MAX);
     replica_writes_finish(replica);
 }
 
@@ -519,7 +519,7 @@ void replica_flush(struct replica *replica)
         replica_reads_flush(replica);
     }
     /* Finish reads first, because some writes wait for a read to confirm that they would change nothing. */
-    replica_reads_finish(replica);
+    replica_reads_finish(replica, replica_read_boot_us(replica) + REPLICA_TURN_US);
     replica_writes_finish(replica);
     if (replica->stopped)
         return;

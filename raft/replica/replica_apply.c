@@ -1,7 +1,7 @@
 /* Applies committed entries to the store of a running replica.
  *
- * It applies a bounded amount of work (a slice) at a time, so that catching up after a restart never blocks the
- * loop. */
+ * It applies a bounded amount of work (a slice) at a time, so that neither catching up after a restart nor expensive
+ * commands block the loop. A slice ends only between two entries, so its length has no effect on the store. */
 #include "raft/replica/replica_internal.h"
 
 #include <raft.h>
@@ -14,7 +14,7 @@
 #define SLICE_WORK 256u
 #define SLICE_BYTES (4u * 1024 * 1024)
 
-static int64_t read_boot_us(const struct replica *replica)
+int64_t replica_read_boot_us(const struct replica *replica)
 {
     struct replica_time now;
     replica->io.clock(replica->arg, &now);
@@ -68,7 +68,7 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
     struct command command;
     struct store_outcome outcome;
     bool own_advance = item->node == 0 && item->sequence == replica->term;
-    int64_t since_us = own_advance ? read_boot_us(replica) : 0;
+    int64_t since_us = own_advance ? replica_read_boot_us(replica) : 0;
     lapse_result result = decode_command(index, item, &command, error);
     if (!lapse_is_ok(result))
         return result;
@@ -82,7 +82,7 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
     } else if (own_advance) {
         /* A leader has at most one ADVANCE (the command that processes expired deadlines) in the log, so it may now
          * propose the next. */
-        int64_t now_us = read_boot_us(replica);
+        int64_t now_us = replica_read_boot_us(replica);
         replica->batch.advancing = false;
         throttle_advanced(&replica->throttle, now_us, now_us - since_us,
                           store_next_due_ms(replica->store) <= store_time_ms(replica->store));
@@ -111,6 +111,7 @@ void replica_apply(struct replica *replica)
     struct lapse_error error;
     uint32_t work = 0;
     size_t bytes = 0;
+    const int64_t until_us = replica_read_boot_us(replica) + REPLICA_TURN_US;
     replica->more_to_apply = false;
     /* While a snapshot is being installed, the commit index is ahead of the in-memory log. */
     while (!replica->stopped && !consensus_installing(replica->core) &&
@@ -118,7 +119,7 @@ void replica_apply(struct replica *replica)
         uint64_t index = replica->applied + 1;
         const struct log_entry *entry = tail_at(tail, index);
         CHECK(entry != NULL);
-        if (work >= SLICE_WORK || bytes >= SLICE_BYTES) {
+        if (work >= SLICE_WORK || bytes >= SLICE_BYTES || (work > 0 && replica_read_boot_us(replica) >= until_us)) {
             replica->more_to_apply = true;
             return;
         }

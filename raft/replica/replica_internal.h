@@ -354,6 +354,10 @@ void replica_disk_check(struct replica *replica);
 
 /* --- replica_apply.c --- */
 /* Applies the next committed entries, up to a limit on the work per call. */
+/* Time after which a flush starts neither another entry nor the callback of another read. */
+#define REPLICA_TURN_US ((int64_t)(LIMIT_TURN_NS / 1000))
+/* Returns the current boot time without updating `replica->now`. */
+int64_t replica_read_boot_us(const struct replica *replica);
 void replica_apply(struct replica *replica);
 /* Validates an entry that the leader has sent for `index`. Returns INVALID_ARGUMENT if this release cannot decode it or
  * its time is implausible. */
@@ -426,7 +430,8 @@ void replica_reads_on_response(struct replica *replica, uint64_t from, const str
 void replica_reads_flush(struct replica *replica);
 void replica_reads_expire(struct replica *replica);
 void replica_reads_stop(struct replica *replica);
-void replica_reads_finish(struct replica *replica);
+/* Calls the callbacks of finished reads. After the boot time `until_us`, the remaining reads wait for the next call. */
+void replica_reads_finish(struct replica *replica, int64_t until_us);
 int64_t replica_reads_due_us(const struct replica *replica);
 
 /* --- replica_lease.c --- */

@@ -98,7 +98,7 @@ static int64_t compute_read_time(const struct replica *replica, const struct rep
     return time_ms > applied_ms ? time_ms : applied_ms;
 }
 
-void replica_reads_finish(struct replica *replica)
+void replica_reads_finish(struct replica *replica, int64_t until_us)
 {
     struct reads *reads = &replica->reads;
     struct replica_read *next;
@@ -111,6 +111,9 @@ void replica_reads_finish(struct replica *replica)
         struct replica_read *read = reads->lists[READ_FINISHED].first;
         unlink_read(reads, read);
         read->done(read, read->result, lapse_is_ok(read->result) ? compute_read_time(replica, read) : 0);
+        /* A deferred read sees a later state of the store, so it is still linearizable. */
+        if (replica_read_boot_us(replica) >= until_us)
+            return;
     }
 }
 

@@ -68,6 +68,7 @@ static void on_applied(void *arg, uint64_t index, const struct command *command,
     struct fixture_node *node = arg;
     (void)index, (void)command, (void)outcome;
     node->applied++;
+    node->fixture->now_us += node->apply_us;
 }
 
 static void on_store_replaced(void *arg)
@@ -323,7 +324,10 @@ static void run_until_idle(struct fixture *fixture)
             if (node->replica == NULL)
                 continue;
             again = do_jobs(node) || again;
+            const int64_t start_us = fixture->now_us;
             replica_flush(node->replica);
+            if (fixture->now_us - start_us > node->flush_us_max)
+                node->flush_us_max = fixture->now_us - start_us;
         }
         again = deliver_frames(fixture) || again;
         for (uint32_t i = 0; i < fixture->n; i++)
