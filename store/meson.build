@@ -1,16 +1,18 @@
 # The store depends only on base and proto. It uses no I/O, clock or threads.
-store_lib = static_library('lapse-store',
+store_sources = [
   files(
     'memory/item_pool.c', 'memory/order.c', 'memory/slabs.c', 'memory/strings.c', 'memory/table.c'),
   files(
     'state/accessors.c', 'state/barriers.c', 'state/digest.c', 'state/exposure_index.c', 'state/extra_approvals.c',
     'state/index.c', 'state/keys.c', 'state/object_table.c', 'state/parent_index.c', 'state/point_table.c', 'state/records.c',
-    'state/requesters.c', 'state/roles.c', 'state/sessions.c', 'state/slots.c', 'state/task_grants.c', 'state/timers.c'),
+    'state/requesters.c', 'state/roles.c', 'state/sessions.c', 'state/slots.c', 'state/subject_index.c',
+    'state/task_grants.c', 'state/timers.c'),
   files(
     'lookup/account_lookup.c', 'lookup/accounts_index.c', 'lookup/bulk_revocation_match.c', 'lookup/campaign_lookup.c',
     'lookup/cluster_lookup.c', 'lookup/eligibility_index.c', 'lookup/extensions.c', 'lookup/grant_filter.c',
     'lookup/grant_state.c', 'lookup/groups.c', 'lookup/hold_lookup.c', 'lookup/leaver_lookup.c', 'lookup/lock_lookup.c',
-    'lookup/login_lookup.c', 'lookup/login_shares.c', 'lookup/permissions.c', 'lookup/point_lookup.c', 'lookup/policy_index.c',
+    'lookup/login_lookup.c', 'lookup/login_shares.c', 'lookup/object_orders.c',
+    'lookup/permissions.c', 'lookup/point_lookup.c', 'lookup/policy_index.c',
     'lookup/review_index.c', 'lookup/role_expiry_lookup.c', 'lookup/role_grants.c', 'lookup/role_lookup.c', 'lookup/rules.c',
     'lookup/scim_lookup.c'),
   files(
@@ -43,7 +45,8 @@ store_lib = static_library('lapse-store',
     'operations/known_names.c', 'operations/object_kinds.c', 'operations/offers.c', 'operations/points.c',
     'operations/presenters.c', 'operations/query.c', 'operations/store.c', 'operations/waiting.c'),
   files(
-    'snapshot/restore.c', 'snapshot/restore_points.c', 'snapshot/snapshot_grant.c', 'snapshot/view.c', 'snapshot/view_points.c'),
+    'snapshot/restore.c', 'snapshot/restore_points.c', 'snapshot/snapshot_grant.c', 'snapshot/view.c', 'snapshot/view_points.c')]
+store_lib = static_library('lapse-store', store_sources,
   implicit_include_directories: false, # store/limits.h must not hide the C library's limits.h.
   override_options: busy_options, dependencies: model_dep)
 store_dep = declare_dependency(link_with: store_lib, dependencies: model_dep)

@@ -98,7 +98,7 @@ void core_find(struct core_call *call)
     }
     CHECK(slice_to_cstr(search.name, search.typed, sizeof search.typed));
     search.known = search.kind == LOCK_RESOURCE && slice_equal(search.name, slice_str("*"));
-    store_each_name(core_call_store(call), search.kind, visit_name, &search);
+    store_each_name(core_call_store(call), search.kind, search.name, visit_name, &search);
     if (search.kind == LOCK_RESOURCE) {
         /* A point's scope is usually wide, so a resource does not count as known just because it is within a scope. A
          * scope matches only a name that covers one of its patterns entirely. */

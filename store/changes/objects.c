@@ -7,6 +7,7 @@
 #include "store/lookup/eligibility_index.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_shares.h"
+#include "store/lookup/object_orders.h"
 #include "store/lookup/point_lookup.h"
 #include "store/lookup/policy_index.h"
 #include "store/lookup/review_index.h"
@@ -53,6 +54,18 @@ static void unindex_lock(struct store *store, const struct object *object)
     count_lock(store, object, (uint32_t)-1);
 }
 
+static void index_login(struct store *store, const struct object *object)
+{
+    login_shares_add(store, object);
+    object_orders_add_login(store, object);
+}
+
+static void unindex_login(struct store *store, const struct object *object)
+{
+    login_shares_remove(store, object);
+    object_orders_remove_login(store, object);
+}
+
 void objects_discard(struct store *store, enum object_kind kind, struct slice name)
 {
     if (store_object(store, kind, name) != NULL)
@@ -69,7 +82,8 @@ static const struct {
     [OBJECT_ELIGIBILITY] = {eligibility_index_add, eligibility_index_remove},
     [OBJECT_REVIEW] = {review_index_add, review_index_remove},
     [OBJECT_CLUSTER] = {index_cluster_object, NULL},
-    [OBJECT_LOGIN] = {login_shares_add, login_shares_remove},
+    [OBJECT_LOGIN] = {index_login, unindex_login},
+    [OBJECT_TASK] = {object_orders_add_task, object_orders_remove_task},
     [OBJECT_POINT_OWNER] = {point_owner_index_add, point_owner_index_remove},
     [OBJECT_ACCOUNT] = {index_account, unindex_account},
     [OBJECT_EXPOSURE] = {exposure_index_add, exposure_index_remove},

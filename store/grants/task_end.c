@@ -4,6 +4,7 @@
 #include "store/grants/transition.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/grant_state.h"
+#include "store/lookup/object_orders.h"
 #include "store/lookup/permissions.h"
 #include "store/lookup/rules.h"
 #include "store/tasks/tasks.h"
@@ -64,20 +65,15 @@ lapse_result tasks_apply_end(struct apply *apply, struct task *task)
     return lapse_ok();
 }
 
-static bool is_stopped(const struct task *task)
-{
-    return task->state != TASK_ACTIVE && task->ended_ms == 0;
-}
-
 bool tasks_end_stopped(struct apply *apply, uint32_t count)
 {
     const uint32_t events_before = apply->outcome->n_events;
     const uint64_t revision = apply->outcome->revision;
     const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
+    char name[GRANT_ID_TEXT_SIZE] = "";
+    while ((object = tasks_next_stopped(apply->store, slice_str(name))) != NULL) {
         struct task task = tasks_read(object);
-        if (!is_stopped(&task))
-            continue;
+        grant_id_format(task.id, name);
         if (apply->outcome->n_events - events_before >= count)
             return false;
         finish_task(apply, &task, true);

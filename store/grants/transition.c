@@ -7,6 +7,7 @@
 #include "store/lookup/grant_state.h"
 #include "store/lookup/role_grants.h"
 #include "store/memory/pair.h"
+#include "store/state/subject_index.h"
 #include "store/tasks/tasks.h"
 
 static const char parent_ended[] = "parent ended";
@@ -55,6 +56,10 @@ static void move_grant(struct apply *apply, uint32_t slot, const struct transiti
         digest_add(&store->sum, digest_grant_numbers(record));
     if (stays && before != next)
         timers_arm(store, slot);
+    if (before == GRANT_NONE)
+        subject_index_add(store, slot);
+    else if (stays && before != next)
+        subject_index_update(store, slot);
     struct grant grant;
     slot_read(store, slot, &grant);
     events_emit_at_revision(apply, &(struct store_event){.type = transition->event, .grant = &grant});

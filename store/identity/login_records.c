@@ -5,6 +5,7 @@
 #include "store/identity/lock_records.h"
 #include "store/lookup/groups.h"
 #include "store/lookup/login_lookup.h"
+#include "store/lookup/object_orders.h"
 
 void logins_put(struct apply *apply, enum store_event_type type, struct login *login, int64_t due_ms)
 {
@@ -25,12 +26,24 @@ static bool is_one(const struct login_filter *which, const struct login *login)
            (which->account == NULL || login_is_by(login, which->account));
 }
 
+/* Reads login `i` among those that may match the filter, in name order. Returns false past the last. */
+static bool read_candidate(const struct store *store, const struct login_filter *which, uint32_t i, struct login *login)
+{
+    if (which->name.len > 0)
+        return i == 0 && logins_at(store, store_object_from(store, OBJECT_LOGIN, which->name), which->subject, login);
+    if (which->token.len == 0)
+        return logins_at(store, logins_first(store, which->subject) + i, which->subject, login);
+    const struct object *object = logins_with_token_at(store, which->subject, which->token, i);
+    if (object != NULL)
+        *login = logins_read(object);
+    return object != NULL;
+}
+
 uint32_t logins_end_matching(struct apply *apply, const struct login_filter *which, bool may)
 {
     struct login login;
     uint32_t n = 0;
-    for (uint32_t i = logins_first(apply->store, which->subject); logins_at(apply->store, i, which->subject, &login);
-         i++)
+    for (uint32_t i = 0; read_candidate(apply->store, which, i, &login); i++)
         if (is_one(which, &login) && logins_is_live(apply->store, &login)) {
             n++;
             if (may)
@@ -49,8 +62,7 @@ void logins_end_with_barrier(struct apply *apply, const struct login_filter *whi
         return;
     /* A person's logout also covers the sessions of logins that have ended earlier. */
     const bool names_one = n == 1 && (which->name.len > 0 || which->token.len > 0 || which->account != NULL);
-    for (uint32_t i = logins_first(apply->store, which->subject);
-         names_one && logins_at(apply->store, i, which->subject, &login); i++)
+    for (uint32_t i = 0; names_one && read_candidate(apply->store, which, i, &login); i++)
         if (is_one(which, &login) && logins_is_live(apply->store, &login))
             selector.login = login.key;
     barrier_announce(apply, apply->store->revision + n, everywhere);

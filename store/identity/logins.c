@@ -18,6 +18,7 @@
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_lookup.h"
 #include "store/lookup/login_shares.h"
+#include "store/lookup/object_orders.h"
 #include "store/lookup/permissions.h"
 
 /* --- Validation --------------------------------------------------------------------------------------------------- */
@@ -75,6 +76,8 @@ static lapse_result check_others(struct apply *apply, const struct login *login)
     struct login other;
     uint32_t n = 0, kept = 0,
              most = principal_is_person(login->subject) ? LIMIT_LOGINS_PER_PERSON : LIMIT_LOGINS_PER_WORKLOAD;
+    if (login_shares_is_below(apply->store, login->subject, most, LIMIT_LOGINS_ENDED * most))
+        return login_shares_check(apply->store, login, apply_error(apply));
     for (uint32_t i = logins_first(apply->store, login->subject); logins_at(apply->store, i, login->subject, &other);
          i++) {
         kept++;
@@ -241,6 +244,7 @@ static void expire_login(struct apply *apply, const struct object *object)
         logins_put(apply, STORE_EVENT_LOGIN_ENDED, &login, kept_until_ms);
     else { /* The login's LOGIN_ENDED event has already been emitted. */
         login_shares_remove(apply->store, object);
+        object_orders_remove_login(apply->store, object);
         object_remove(&apply->store->objects, &apply->store->sum, OBJECT_LOGIN, object->name);
     }
 }

@@ -1,6 +1,7 @@
 #include "store/lookup/login_lookup.h"
 
 #include "store/lookup/lock_lookup.h"
+#include "store/lookup/object_orders.h"
 
 struct login logins_read(const struct object *object)
 {
@@ -75,14 +76,15 @@ bool store_login_of_caller(const struct store *store, struct slice principal, st
 bool store_login_by_token(const struct store *store, struct slice workload, struct slice token, struct slice key,
                           struct login *found)
 {
-    struct login login;
+    const struct object *object;
     bool any = false;
-    for (uint32_t i = logins_first(store, workload); logins_at(store, i, workload, &login); i++)
-        if (slice_equal(login.token, token) && !slice_equal(login.key, key) &&
-            (!any || login.revision > found->revision)) {
+    for (uint32_t i = 0; (object = logins_with_token_at(store, workload, token, i)) != NULL; i++) {
+        const struct login login = logins_read(object);
+        if (!slice_equal(login.key, key) && (!any || login.revision > found->revision)) {
             *found = login;
             any = true;
         }
+    }
     return any;
 }
 

@@ -61,6 +61,14 @@ static struct slice share_name(const struct login *login, struct slice group, ch
     return slice_of(name, login->issuer.len + (group.len > 0) + group.len);
 }
 
+/* Returns the name under which one subject's logins are counted. No issuer's name begins with a space. */
+static struct slice subject_share_name(struct slice subject, char name[SHARE_NAME_MAX])
+{
+    name[0] = ' ';
+    memcpy(name + 1, subject.data, subject.len);
+    return slice_of(name, 1 + subject.len);
+}
+
 /* --- Counting ----------------------------------------------------------------------------------------------------- */
 
 static struct share *find_share(const struct store *store, struct slice name, uint32_t *item)
@@ -114,6 +122,7 @@ static void adjust_shares(struct store *store, const struct login *login, int li
     adjust_share(store, share_name(login, (struct slice){0}, name), living, kept);
     if (group.len > 0)
         adjust_share(store, share_name(login, group, name), living, kept);
+    adjust_share(store, subject_share_name(login->subject, name), living, kept);
     store->login_shares->living += (uint32_t)living;
 }
 
@@ -192,6 +201,18 @@ lapse_result login_shares_check(const struct store *store, const struct login *l
     return share != NULL && (share->living >= free_living || share->kept >= free_kept)
                ? fail_quota_exhausted(login, group, share->kept, error)
                : lapse_ok();
+}
+
+bool login_shares_is_below(const struct store *store, struct slice subject, uint32_t live_max, uint32_t kept_max)
+{
+    char name[SHARE_NAME_MAX];
+    uint32_t item;
+    const struct share *share = find_share(store, subject_share_name(subject, name), &item);
+    if (share == NULL || share->kept < live_max)
+        return true;
+    /* A live login is counted as locked while its key has an expired lock that ADVANCE has not removed yet. */
+    const struct object *due = object_next_due(&store->objects);
+    return share->living < live_max && share->kept < kept_max && (due == NULL || due->due_ms > store->time_ms);
 }
 
 void login_shares_free(struct store *store)

@@ -20,6 +20,9 @@ void login_shares_lock(struct store *store, const struct lock *lock, bool locked
 /* Returns RESOURCE_EXHAUSTED, with the name of the exhausted quota, if there is no capacity for this login. */
 lapse_result login_shares_check(const struct store *store, const struct login *login,
                                 struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns true if the counts prove that the subject has fewer than `live_max` live logins and fewer than `kept_max`
+ * stored logins. `kept_max` must not be less than `live_max`. Otherwise the caller must examine the logins. */
+bool login_shares_is_below(const struct store *store, struct slice subject, uint32_t live_max, uint32_t kept_max);
 /* Frees the counts. */
 void login_shares_free(struct store *store);
 /* Returns the memory usage of the counts in bytes. */

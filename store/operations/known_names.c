@@ -2,10 +2,14 @@
  * report that a name is unknown. */
 #include "base/check.h"
 #include "proto/policy/names.h"
+#include "store/lookup/lock_lookup.h"
+#include "store/lookup/login_lookup.h"
 #include "store/lookup/policy_index.h"
 #include "store/lookup/rules.h"
+#include "store/operations/limits.h"
 
 struct visiting {
+    struct slice name; /* The name or pattern that is searched for. */
     store_name_cb visit;
     void *arg;
 };
@@ -19,12 +23,36 @@ static lapse_result visit_name(void *arg, struct slice *name, const char *field,
     return lapse_ok();
 }
 
+/* Returns the object at position `*i`, after advancing `*i` past the locks of logins. Those locks are adjacent, and
+ * name only subjects that have logins. */
+static const struct object *skip_login_locks(const struct store *store, enum object_kind kind, uint32_t *i)
+{
+    const struct object *object = object_at(&store->objects, kind, *i);
+    if (object != NULL && kind == OBJECT_LOCK && locks_read(object).kind == LOCK_LOGIN)
+        *i += store->locked_logins;
+    return object_at(&store->objects, kind, *i);
+}
+
+/* Returns the number of grants or logins to scan. No index finds the matches of a name prefix or a group. */
+static uint32_t compute_scan_max(const struct visiting *visiting)
+{
+    const struct slice name = visiting->name;
+    return principal_is_group(name) || memchr(name.data, '*', name.len) != NULL ? UINT32_MAX : LIMIT_SUGGESTION_SCAN;
+}
+
+/* Visits a name from the grant or login at position `i`, unless it is only a further suggestion. */
+static void visit_principal(struct visiting *visiting, uint32_t i, struct slice name)
+{
+    if (i < LIMIT_SUGGESTION_SCAN || principal_matches(visiting->name, name))
+        visiting->visit(visiting->arg, name);
+}
+
 /* Visits the names and patterns in policies, locks and eligibilities. */
 static void visit_governed(const struct store *store, struct visiting *visiting)
 {
     const struct object *object;
     for (int kind = OBJECT_POLICY; kind <= OBJECT_ELIGIBILITY; kind++)
-        for (uint32_t i = 0; (object = object_at(&store->objects, (enum object_kind)kind, i)) != NULL; i++)
+        for (uint32_t i = 0; (object = skip_login_locks(store, (enum object_kind)kind, &i)) != NULL; i++)
             CHECK(lapse_is_ok(object_each_name(object->kind, object->value, true, visit_name, visiting, NULL, NULL)));
 }
 
@@ -33,11 +61,12 @@ static void visit_logins(const struct store *store, struct visiting *visiting)
 {
     const struct object *object;
     struct login login;
-    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_LOGIN, i)) != NULL; i++) {
+    const uint32_t max = compute_scan_max(visiting);
+    for (uint32_t i = 0; i < max && (object = object_at(&store->objects, OBJECT_LOGIN, i)) != NULL; i++) {
         CHECK(lapse_is_ok(login_decode(object->value, true, &login, NULL)));
-        visiting->visit(visiting->arg, login.subject);
+        visit_principal(visiting, i, login.subject);
         for (uint32_t k = 0; k < login.n_groups; k++)
-            visiting->visit(visiting->arg, login.groups[k]);
+            visit_principal(visiting, i, login.groups[k]);
     }
 }
 
@@ -49,14 +78,15 @@ static void visit_people(const struct store *store, struct visiting *visiting)
         visiting->visit(visiting->arg, binding.member);
     visit_governed(store, visiting);
     visit_logins(store, visiting);
-    for (uint32_t slot = 1; slot < store->records.n_items; slot++) {
+    const uint32_t max = principal_is_group(visiting->name) ? LIMIT_SUGGESTION_SCAN : compute_scan_max(visiting);
+    for (uint32_t slot = 1; slot < store->records.n_items && slot < max; slot++) {
         const struct record *record = store_record(store, slot);
         if (record->state == GRANT_NONE)
             continue;
         if (record->subject != last)
-            visiting->visit(visiting->arg, store_string(store, record->subject));
+            visit_principal(visiting, slot, store_string(store, record->subject));
         if (record->requester != record->subject)
-            visiting->visit(visiting->arg, store_string(store, record->requester));
+            visit_principal(visiting, slot, store_string(store, record->requester));
         last = record->subject;
     }
 }
@@ -72,7 +102,7 @@ static void visit_rule(void *arg, struct slice resource)
 static void visit_resources(const struct store *store, struct visiting *visiting)
 {
     string_id last = 0;
-    for (uint32_t slot = 1; slot < store->records.n_items; slot++) {
+    for (uint32_t slot = 1; slot < store->records.n_items && slot < LIMIT_SUGGESTION_SCAN; slot++) {
         const struct record *record = store_record(store, slot);
         if (record->state != GRANT_NONE && record->resource != last)
             visiting->visit(visiting->arg, store_string(store, record->resource));
@@ -85,7 +115,7 @@ static void visit_resources(const struct store *store, struct visiting *visiting
 static void visit_locked(const struct store *store, int kind, struct visiting *visiting)
 {
     const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_LOCK, i)) != NULL; i++) {
+    for (uint32_t i = 0; (object = skip_login_locks(store, OBJECT_LOCK, &i)) != NULL; i++) {
         struct lock lock;
         CHECK(lapse_is_ok(lock_decode(object->value, &lock, NULL)));
         if ((int)lock.kind == kind)
@@ -104,9 +134,30 @@ static void visit_points(const struct store *store, struct visiting *visiting)
         visiting->visit(visiting->arg, owner->name);
 }
 
-void store_each_name(const struct store *store, int kind, store_name_cb visit, void *arg)
+/* Returns a name of a grant or login that matches `name` and that an index finds, or an empty slice. */
+static struct slice find_indexed_name(const struct store *store, int kind, struct slice name)
 {
-    struct visiting visiting = {visit, arg};
+    struct login login;
+    if (kind == LOCK_RESOURCE) {
+        const struct index_list *list = index_next_in_scope(store, name, &(uint32_t){0});
+        return list == NULL ? (struct slice){0} : store_string(store, list->string);
+    }
+    const struct requester *requester = requesters_find(store, name);
+    const bool is_known = index_find(store, INDEX_SUBJECT, name) != NULL ||
+                          (requester != NULL && requester->live_bytes + requester->ended_bytes > 0) ||
+                          logins_at(store, logins_first(store, name), name, &login);
+    return kind == LOCK_SUBJECT && is_known ? name : (struct slice){0};
+}
+
+void store_each_name(const struct store *store, int kind, struct slice name, store_name_cb visit, void *arg)
+{
+    struct visiting visiting = {name, visit, arg};
+    CHECK(name.len > 0 && name.len <= LIMIT_PRINCIPAL);
+    const struct slice match = find_indexed_name(store, kind, name);
+    if (match.len > 0) {
+        visit(arg, match);
+        return;
+    }
     visit_locked(store, kind, &visiting);
     if (kind == LOCK_RESOURCE)
         visit_resources(store, &visiting);

@@ -16,6 +16,11 @@
 #define LIMIT_ENDED_RETENTION_MS (3600LL * 1000)
 /* Maximum number of undecided requests of one requester. */
 #define LIMIT_PENDING_PER_REQUESTER 10000u
+/* Maximum number of a subject's grants that a check examines to explain a denial. For a subject with more grants, the
+ * check examines only the newest grants for the resource. The limit never changes whether access is allowed. */
+#define LIMIT_CHECK_SCAN 64u
+/* Maximum number of grants, and of logins, whose names a node considers as suggestions for an unknown name. */
+#define LIMIT_SUGGESTION_SCAN 4096u
 /* Maximum number of idempotency keys that are remembered. A retry with a remembered request_id gets the first
  * outcome. */
 #define LIMIT_REQUEST_IDS 1000000u

@@ -84,55 +84,24 @@ bool store_session_get(const struct store *store, struct random_id id, struct se
     return true;
 }
 
-/* A point's sessions are unordered, so each batch of this many sessions is selected by scanning all of the point's
- * sessions. */
-#define SESSIONS_AT_ONCE 512u
-
-static int compare_ids(const struct random_id *a, const struct random_id *b)
-{
-    return memcmp(a->bytes, b->bytes, sizeof a->bytes);
-}
-
-/* Inserts the session into `items`, a sorted array of the sessions with the smallest IDs so far. */
-static void keep_smallest(const struct sessions *sessions, uint32_t item, uint32_t *items, uint32_t *n)
-{
-    const struct random_id *id = &session_at(sessions, item)->id;
-    uint32_t at = *n;
-    while (at > 0 && compare_ids(&session_at(sessions, items[at - 1])->id, id) > 0)
-        at--;
-    if (at == SESSIONS_AT_ONCE)
-        return;
-    *n += *n < SESSIONS_AT_ONCE;
-    memmove(&items[at + 1], &items[at], (*n - at - 1) * sizeof items[0]);
-    items[at] = item;
-}
-
-static uint32_t next_sessions(const struct store *store, const struct point_item *point, const struct random_id *after,
-                              uint32_t items[SESSIONS_AT_ONCE])
-{
-    uint32_t n = 0;
-    for (uint32_t item = point->first_session; item != 0; item = session_at(&store->sessions, item)->following)
-        if (compare_ids(&session_at(&store->sessions, item)->id, after) > 0)
-            keep_smallest(&store->sessions, item, items, &n);
-    return n;
-}
-
 bool store_session_list(const struct store *store, struct session_cursor *cursor, uint32_t scan_max,
                         store_session_cb visit, void *arg)
 {
-    uint32_t items[SESSIONS_AT_ONCE], n;
+    const struct sessions *sessions = &store->sessions;
     struct session session;
-    for (uint32_t i = points_since(&store->points, cursor->point); i < store->points.n; i += n < SESSIONS_AT_ONCE) {
-        const struct point_item *point = points_at(&store->points, points_listed(&store->points, POINTS_BY_AGE, i));
-        if (u48_get(point->revision) != cursor->point)
-            *cursor = (struct session_cursor){.point = u48_get(point->revision)};
-        n = next_sessions(store, point, &cursor->session, items);
-        for (uint32_t k = 0; k < n; k++) {
-            session_read(&store->sessions, &store->points, items[k], store->strings.chunks, &session);
-            cursor->session = session.id;
-            if (!visit(arg, &session) || --scan_max == 0)
-                return true;
+    for (uint32_t i = sessions_upper_bound(sessions, cursor->point, &cursor->session); i < sessions->order.n;) {
+        const uint32_t item = (uint32_t)order_at(&sessions->order, i++);
+        const struct session_item *stored = session_at(sessions, item);
+        *cursor = (struct session_cursor){u48_get(stored->registered), stored->id};
+        if (!session_is_live(stored, points_at(&store->points, stored->point))) {
+            /* Skip all sessions of the removed point. */
+            memset(cursor->session.bytes, 0xff, sizeof cursor->session.bytes);
+            i = sessions_upper_bound(sessions, cursor->point, &cursor->session);
+            continue;
         }
+        session_read(sessions, &store->points, item, store->strings.chunks, &session);
+        if (!visit(arg, &session) || --scan_max == 0)
+            return true;
     }
     return false;
 }

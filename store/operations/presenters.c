@@ -17,6 +17,7 @@
 #include "store/lookup/rules.h"
 #include "store/operations/apply_request.h"
 #include "store/policy/policy_decision.h"
+#include "store/state/subject_index.h"
 #include "store/tasks/task_requests.h"
 #include "store/tasks/tasks.h"
 
@@ -137,6 +138,14 @@ static bool counts_here(const struct apply *apply, const struct grant *grant)
                                                 tasks_state_at(apply->store, &task, apply->now_ms) == TASK_ACTIVE);
 }
 
+/* Returns true if the grant in `slot` was requested after the grant in `other`, or if `other` is 0. */
+static bool is_newer(const struct store *store, uint32_t slot, uint32_t other)
+{
+    return other == 0 || u48_get(store_record(store, slot)->requested_revision) >
+                             u48_get(store_record(store, other)->requested_revision);
+}
+
+/* Updates `found` with one grant. The result does not depend on the order of the grants. */
 static void classify_grant(const struct apply *apply, uint32_t slot, const struct grant_query *shown,
                            struct holdings *found)
 {
@@ -158,7 +167,9 @@ static void classify_grant(const struct apply *apply, uint32_t slot, const struc
         const bool is_recorded = grant.state == state;
         const uint64_t revision = is_recorded ? grant.ended_revision : apply->store->revision;
         const bool by_other = grant.ended_by.len > 0 && !slice_equal(grant.ended_by, grant.subject);
-        if ((by_other || !is_recorded) && revision > found->stopped_revision) {
+        const bool is_latest = revision > found->stopped_revision ||
+                               (revision == found->stopped_revision && !is_newer(apply->store, slot, found->stopped));
+        if ((by_other || !is_recorded) && is_latest) {
             found->stopped = slot;
             found->stopped_revision = revision;
         }
@@ -167,26 +178,62 @@ static void classify_grant(const struct apply *apply, uint32_t slot, const struc
         tasks_used_up(apply->store, &grant) || (slot != apply->token_slot && !token_acts_as_subject(apply)) ||
         !is_presented(&grant, terms, shown))
         return;
-    /* The newest grant takes precedence. */
-    *(!covers ? &found->part : state == GRANT_ACTIVE ? &found->has : &found->waits) = slot;
+    uint32_t *best = !covers ? &found->part : state == GRANT_ACTIVE ? &found->has : &found->waits;
+    if (is_newer(apply->store, slot, *best))
+        *best = slot;
 }
 
-/* Examines the subject's first LIMIT_POLICY_GRANT_SCAN grants. Returns the number of all of its grants. */
+struct holdings_search {
+    const struct apply *apply;
+    const struct grant_query *shown;
+    struct holdings *found;
+    uint32_t n_examined;
+};
+
+static bool visit_holding(struct subject_search *search, uint32_t slot)
+{
+    struct holdings_search *holdings = search->arg;
+    classify_grant(holdings->apply, slot, holdings->shown, holdings->found);
+    return ++holdings->n_examined < LIMIT_POLICY_GRANT_SCAN;
+}
+
+static bool has_too_many_grants(const struct apply *apply)
+{
+    const struct index_list *list = index_find(apply->store, INDEX_SUBJECT, apply->command->request.terms.subject);
+    return list != NULL && list->count > LIMIT_POLICY_GRANT_SCAN;
+}
+
+/* Examines the subject's first LIMIT_POLICY_GRANT_SCAN grants. */
+static void scan_oldest_grants(struct holdings_search *holdings)
+{
+    const struct store *store = holdings->apply->store;
+    const struct grant *terms = &holdings->apply->command->request.terms;
+    const struct index_list *list = index_find(store, INDEX_SUBJECT, terms->subject);
+    for (uint32_t slot = list->head; holdings->n_examined < LIMIT_POLICY_GRANT_SCAN;
+         slot = index_next(store, INDEX_SUBJECT, list->string, slot), holdings->n_examined++)
+        if (resource_overlaps(store_string(store, store_record(store, slot)->resource), terms->resource))
+            classify_grant(holdings->apply, slot, holdings->shown, holdings->found);
+}
+
+/* Finds the subject's grants that are relevant to the request. Returns the number of examined grants, which is at most
+ * LIMIT_POLICY_GRANT_SCAN. */
 static uint32_t find_holdings(const struct apply *apply, const struct grant_query *shown, struct holdings *found)
 {
-    const struct store *store = apply->store;
     const struct grant *terms = &apply->command->request.terms;
-    const struct index_list *list = index_find(store, INDEX_SUBJECT, terms->subject);
+    struct holdings_search holdings = {apply, shown, found};
     *found = (struct holdings){0};
-    if (list == NULL)
-        return 0;
-    for (uint32_t slot = list->head, n = 0; slot != 0 && n < LIMIT_POLICY_GRANT_SCAN;
-         slot = index_next(store, INDEX_SUBJECT, list->string, slot), n++)
-        if (resource_overlaps(store_string(store, store_record(store, slot)->resource), terms->resource))
-            classify_grant(apply, slot, shown, found);
+    /* If there are too many grants, the replicated rule for an extension considers only the oldest. */
+    if (!apply->previews && has_too_many_grants(apply))
+        scan_oldest_grants(&holdings);
+    else
+        subject_index_search(apply->store, &(struct subject_search){.subject = terms->subject,
+                                                                    .resource = terms->resource,
+                                                                    .criterion = SUBJECT_LIVE_OR_REVIEWED,
+                                                                    .visit = visit_holding,
+                                                                    .arg = &holdings});
     if (found->approved_revision > found->stopped_revision)
         found->stopped = 0;
-    return list->count;
+    return holdings.n_examined;
 }
 
 /* --- REQUEST ------------------------------------------------------------------------------------------------------ */
@@ -194,11 +241,12 @@ static uint32_t find_holdings(const struct apply *apply, const struct grant_quer
 static lapse_result request_as_presenter(struct apply *apply)
 {
     struct holdings found;
-    if (find_holdings(apply, NULL, &found) > LIMIT_POLICY_GRANT_SCAN)
+    if (has_too_many_grants(apply))
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "the subject has had more than %u grants within an hour; request one grant for the whole resource subtree",
             LIMIT_POLICY_GRANT_SCAN);
+    (void)find_holdings(apply, NULL, &found);
     const uint32_t same = found.has != 0 ? found.has : found.waits;
     apply->stopped_slot = found.stopped;
     if (same == 0)

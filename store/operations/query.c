@@ -1,10 +1,11 @@
 /* Lists grants by filter, and checks whether any grant allows a query. */
-#include "proto/grant/patterns.h"
 #include "store/grants/token_index.h"
 #include "store/lookup/extensions.h"
 #include "store/lookup/grant_state.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/rules.h"
+#include "store/operations/limits.h"
+#include "store/state/subject_index.h"
 #include "store/tasks/task_requests.h"
 
 struct grant_id store_extension(const struct store *store, struct grant_id id)
@@ -247,7 +248,7 @@ struct search {
     const struct store *store;
     const struct grant_query *query;
     int64_t now_ms;
-    bool ended; /* Examine only ended grants instead of live grants. */
+    uint32_t n_explaining; /* Number of grants examined to explain a denial. */
     enum grant_verdict verdict;
     uint32_t slot; /* The best match so far, or 0. */
     /* Breaks ties between grants with the same verdict; the greatest value wins. The value is the deadline for a grant
@@ -275,11 +276,6 @@ static enum grant_verdict evaluate_grant(const struct search *search, uint32_t s
 static void consider_grant(struct search *search, uint32_t slot)
 {
     const struct record *record = store_record(search->store, slot);
-    bool ended = grant_state_is_ended((enum grant_state)record->state);
-    /* Compare the resource of an ended grant first, because there may be many and most are for other resources. */
-    if (ended != search->ended ||
-        (ended && !resource_covers(store_string(search->store, record->resource), search->query->resource)))
-        return;
     enum grant_verdict verdict = evaluate_grant(search, slot);
     uint64_t order = u48_get(verdict == GRANT_ALLOWS ? record->deadline_ms : record->revision);
     int rank = rank_of(verdict), best = search->slot == 0 ? -1 : rank_of(search->verdict);
@@ -290,53 +286,74 @@ static void consider_grant(struct search *search, uint32_t slot)
     search->order = order;
 }
 
-/* Returns the number of grants, of any subject, whose resource covers the path. */
-static uint64_t count_resource(const struct store *store, struct slice resource)
+static bool is_allowed(const struct search *search)
 {
-    struct patterns patterns;
-    struct slice text;
-    uint64_t n = 0;
-    patterns_begin(&patterns, resource);
-    while (patterns_next(&patterns, &text)) {
-        const struct index_list *list = index_find(store, INDEX_RESOURCE, text);
-        n += list == NULL ? 0 : list->count;
-    }
-    return n;
+    return search->slot != 0 && search->verdict == GRANT_ALLOWS;
 }
 
-static void check_resource(struct search *search, string_id subject)
+static bool covers_query(const struct search *search, uint32_t slot)
 {
-    const struct store *store = search->store;
-    struct patterns patterns;
-    struct slice text;
-    patterns_begin(&patterns, search->query->resource);
-    while (patterns_next(&patterns, &text)) {
-        const struct index_list *list = index_find(store, INDEX_RESOURCE, text);
-        for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
-             slot = index_next(store, INDEX_RESOURCE, list->string, slot))
-            if (store_record(store, slot)->subject == subject)
-                consider_grant(search, slot);
-    }
+    return resource_covers(store_string(search->store, store_record(search->store, slot)->resource),
+                           search->query->resource);
+}
+
+/* Examines all live grants of the subject or, with `is_ended`, its ended grants for the resource. */
+static void scan_list(struct search *search, const struct index_list *list, bool is_ended)
+{
+    for (uint32_t slot = list->head; slot != 0; slot = index_next(search->store, INDEX_SUBJECT, list->string, slot))
+        if (grant_state_is_ended((enum grant_state)store_record(search->store, slot)->state) == is_ended &&
+            (!is_ended || covers_query(search, slot)))
+            consider_grant(search, slot);
+}
+
+/* Examines an active grant. Once a grant allows the query, only grants with a later deadline can replace it. */
+static bool visit_active(struct subject_search *index_search, uint32_t slot)
+{
+    struct search *search = index_search->arg;
+    if (covers_query(search, slot))
+        consider_grant(search, slot);
+    if (is_allowed(search))
+        index_search->time_ms = (int64_t)search->order;
+    return true;
+}
+
+static bool visit_explaining(struct subject_search *index_search, uint32_t slot)
+{
+    struct search *search = index_search->arg;
+    if (covers_query(search, slot))
+        consider_grant(search, slot);
+    return ++search->n_explaining < LIMIT_CHECK_SCAN;
+}
+
+/* Searches only the grants for the resource. Every active one can allow the query, but only the newest of the others
+ * can explain a denial. */
+static void search_index(struct search *search)
+{
+    struct subject_search index_search = {.subject = search->query->subject,
+                                          .resource = search->query->resource,
+                                          .criterion = SUBJECT_ACTIVE_AFTER,
+                                          .time_ms = search->now_ms,
+                                          .visit = visit_active,
+                                          .arg = search};
+    subject_index_search(search->store, &index_search);
+    if (is_allowed(search))
+        return;
+    index_search.criterion = SUBJECT_ALL;
+    index_search.visit = visit_explaining;
+    subject_index_search(search->store, &index_search);
+    if (search->slot == 0)
+        search->verdict = GRANT_OTHER_RESOURCE;
 }
 
 static void check_list(struct search *search, const struct index_list *list)
 {
-    /* For a subject with many grants, such as a deployment service, searching by resource is cheaper. */
-    static const uint32_t few = 64;
-    bool by_subject = list->count <= few || count_resource(search->store, search->query->resource) >= list->count;
-    for (int i = 0; i < 2 && (search->slot == 0 || search->verdict != GRANT_ALLOWS); i++) {
-        search->ended = i == 1;
-        if (by_subject) {
-            /* Search the subject's grants. */
-            for (uint32_t slot = list->head; slot != 0;
-                 slot = index_next(search->store, INDEX_SUBJECT, list->string, slot))
-                consider_grant(search, slot);
-        } else {
-            check_resource(search, list->string);
-        }
+    if (list->count > LIMIT_CHECK_SCAN) {
+        search_index(search);
+        return;
     }
-    if (search->slot == 0 && !by_subject)
-        search->verdict = GRANT_OTHER_RESOURCE;
+    scan_list(search, list, false);
+    if (!is_allowed(search))
+        scan_list(search, list, true);
 }
 
 static void read_found(const struct search *search, struct grant *grant)

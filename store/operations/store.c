@@ -12,9 +12,11 @@
 #include "store/lookup/eligibility_index.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_shares.h"
+#include "store/lookup/object_orders.h"
 #include "store/lookup/policy_index.h"
 #include "store/lookup/review_index.h"
 #include "store/operations/limits.h"
+#include "store/state/subject_index.h"
 
 /* Capacity for one encoded command, or for the encoded parameters that grants share. */
 #define SCRATCH_BYTES LIMIT_COMMAND_BYTES
@@ -148,6 +150,7 @@ struct store *store_new(const struct store_options *options)
     extra_approvals_init(store);
     table_init(&store->ids, &id_table, store);
     index_init(store);
+    subject_index_init(store);
     return store;
 }
 
@@ -160,6 +163,8 @@ void store_free(struct store *store)
     bulk_revocations_free(store);
     free(store->live);
     index_free(store);
+    subject_index_free(store);
+    object_orders_free(store);
     table_free(&store->ids);
     requesters_free(store);
     parent_index_free(store);
@@ -210,6 +215,7 @@ static uint64_t bytes_held(const struct store *store)
     bytes += object_table_bytes(&store->objects) + bulk_revocations_bytes(store) + tokens_bytes(store) +
              eligibility_bytes(store) + accounts_bytes(store) + login_shares_bytes(store);
     bytes += exposure_index_bytes(&store->exposures) + order_bytes(&store->resources);
+    bytes += item_pool_bytes(&store->subject_nodes) + object_orders_bytes(store);
     bytes += store->n_live_words * sizeof store->live[0];
     return bytes + sizeof *store;
 }

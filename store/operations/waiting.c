@@ -1,6 +1,7 @@
 #include "store/operations/waiting.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "store/grants/transition.h"
 #include "store/lookup/grant_state.h"
@@ -10,6 +11,7 @@
 #include "store/operations/limits.h"
 #include "store/policy/basis.h"
 #include "store/policy/policy_decision.h"
+#include "store/state/subject_index.h"
 
 bool waiting_is_for(const struct store *store, struct slice requester, const struct grant *terms)
 {
@@ -22,23 +24,35 @@ static bool is_pending(const struct store *store, uint32_t slot, int64_t now_ms)
     return state_at(store, slot, now_ms) == GRANT_PENDING;
 }
 
+struct waiting_count {
+    const struct apply *apply;
+    uint32_t n, own; /* All pending requests, and those of the caller. */
+};
+
+static bool count_pending(struct subject_search *search, uint32_t slot)
+{
+    struct waiting_count *count = search->arg;
+    const struct store *store = count->apply->store;
+    if (is_pending(store, slot, count->apply->now_ms)) {
+        count->n++;
+        count->own +=
+            slice_equal(store_string(store, store_record(store, slot)->requester), count->apply->command->principal);
+    }
+    return count->n < LIMIT_WAITING_PER_PERSON;
+}
+
 lapse_result waiting_check_capacity(struct apply *apply, struct slice subject)
 {
-    const struct store *store = apply->store;
-    const struct index_list *list = index_find(store, INDEX_SUBJECT, subject);
-    uint32_t n = 0, own = 0;
-    for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
-         slot = index_next(store, INDEX_SUBJECT, list->string, slot))
-        if (is_pending(store, slot, apply->now_ms)) {
-            n++;
-            own += slice_equal(store_string(store, store_record(store, slot)->requester), apply->command->principal);
-        }
-    if (n < LIMIT_WAITING_PER_PERSON && own < LIMIT_WAITING_PER_REQUESTER)
+    struct waiting_count count = {.apply = apply};
+    subject_index_search(apply->store,
+                         &(struct subject_search){
+                             .subject = subject, .criterion = SUBJECT_PENDING, .visit = count_pending, .arg = &count});
+    if (count.n < LIMIT_WAITING_PER_PERSON && count.own < LIMIT_WAITING_PER_REQUESTER)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                       "too many requests are waiting: %u wait until %.*s logs in for the first time, including %u of "
                       "yours (the limits are %u and %u); cancel some of them",
-                      n, SHOWN(subject), own, LIMIT_WAITING_PER_PERSON, LIMIT_WAITING_PER_REQUESTER);
+                      count.n, SHOWN(subject), count.own, LIMIT_WAITING_PER_PERSON, LIMIT_WAITING_PER_REQUESTER);
 }
 
 bool waiting_is_complete(const struct grant *grant)
@@ -94,15 +108,42 @@ static void resume_request(struct apply *apply, uint32_t slot)
     }
 }
 
+struct waiting_requests {
+    const struct store *store;
+    uint32_t *slots;
+    uint32_t n, capacity;
+};
+
+static bool collect_request(struct subject_search *search, uint32_t slot)
+{
+    struct waiting_requests *requests = search->arg;
+    const struct record *record = store_record(requests->store, slot);
+    if (record->requester != record->subject) {
+        ARRAY_GROW(requests->slots, requests->n, requests->capacity);
+        requests->slots[requests->n++] = slot;
+    }
+    return true;
+}
+
+static int compare_requests(const void *a, const void *b, void *store)
+{
+    const uint64_t x = u48_get(store_record(store, *(const uint32_t *)a)->requested_revision);
+    const uint64_t y = u48_get(store_record(store, *(const uint32_t *)b)->requested_revision);
+    return x < y ? -1 : x > y;
+}
+
 void waiting_resume(struct apply *apply)
 {
-    const struct store *store = apply->store;
-    struct slice subject = store_string(store, apply->arrived);
-    const struct index_list *list = index_find(store, INDEX_SUBJECT, subject);
-    for (uint32_t slot = list == NULL ? 0 : list->head, next; slot != 0; slot = next) {
-        next = index_next(store, INDEX_SUBJECT, apply->arrived, slot);
-        if (is_pending(store, slot, apply->now_ms) &&
-            !slice_equal(store_string(store, store_record(store, slot)->requester), subject))
-            resume_request(apply, slot);
-    }
+    struct store *store = apply->store;
+    struct waiting_requests requests = {.store = store};
+    subject_index_search(store, &(struct subject_search){.subject = store_string(store, apply->arrived),
+                                                         .criterion = SUBJECT_PENDING,
+                                                         .visit = collect_request,
+                                                         .arg = &requests});
+    if (requests.n > 0)
+        qsort_r(requests.slots, requests.n, sizeof requests.slots[0], compare_requests, store);
+    for (uint32_t i = 0; i < requests.n; i++)
+        if (is_pending(store, requests.slots[i], apply->now_ms))
+            resume_request(apply, requests.slots[i]);
+    free(requests.slots);
 }

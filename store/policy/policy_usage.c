@@ -1,7 +1,8 @@
 /* Counts the usage to which a policy's limits apply.
  *
- * The subject index lists all stored grants of a subject. Ended grants are removed after an hour, so the window of a
- * policy's rate limit is at most one hour. There are no separate counters that could become inconsistent.
+ * The counts come from the subject's stored grants. Ended grants are removed after an hour, so the window of a policy's
+ * rate limit is at most one hour. Each limit has its own search (store/state/subject_index.h), which stops as soon as
+ * the limit is exceeded. The cost of a request therefore depends on the rule's limits, not on the subject's history.
  *
  * Grants that extend one another form one access. Such a series counts as one concurrent grant, represented by its last
  * grant under this policy. The grants that a request extends do not count towards the limits for that request. */
@@ -11,33 +12,45 @@
 
 #include "store/lookup/extensions.h"
 #include "store/lookup/grant_state.h"
+#include "store/state/subject_index.h"
 
 struct usage_count {
     const struct store *store;
     const struct policy_request *request;
     const struct policy_limits *limits;
-    string_id policy;
     struct policy_usage usage;
-    string_id *resources; /* The resources that were requested within the window. */
-    uint32_t n_resources;
-    /* The grants that the request extends, newest first. The subject's list has the oldest first. */
+    /* The grants that the request extends, newest first, as far as is_extended() has followed the series. */
     uint32_t *extended;
-    uint32_t n_extended;
+    uint32_t n_extended, capacity;
+    uint32_t next_extended; /* The grant that precedes those in `extended`, or 0. */
 };
 
-/* --- Counting ----------------------------------------------------------------------------------------------------- */
-
-static void count_end(struct usage_count *count, uint32_t slot)
+static uint64_t requested_revision_of(const struct usage_count *count, uint32_t slot)
 {
-    struct grant grant;
-    slot_read(count->store, slot, &grant);
-    if (!resource_overlaps(grant.resource, count->request->terms->resource))
-        return;
-    /* A grant that has effectively ended, but whose final event is still pending, is treated as having ended just
-     * now. */
-    int64_t since_ms = grant.ended_ms == 0 ? 0 : count->request->now_ms - grant.ended_ms;
-    if (count->usage.since_end_ms < 0 || since_ms < count->usage.since_end_ms)
-        count->usage.since_end_ms = since_ms;
+    return u48_get(store_record(count->store, slot)->requested_revision);
+}
+
+/* Returns true if the request extends the grant, directly or through later extensions. */
+static bool is_extended(struct usage_count *count, uint32_t slot)
+{
+    const uint64_t revision = requested_revision_of(count, slot);
+    if (parent_index_extension(count->store, slot) == 0)
+        return grant_id_compare(store_record(count->store, slot)->id, count->request->terms->extends) == 0;
+    while (count->next_extended != 0 && requested_revision_of(count, count->next_extended) >= revision &&
+           count->n_extended < LIMIT_POLICY_GRANT_SCAN) {
+        ARRAY_GROW(count->extended, count->n_extended, count->capacity);
+        count->extended[count->n_extended++] = count->next_extended;
+        count->next_extended = extension_previous(count->store, count->next_extended);
+    }
+    uint32_t low = 0, high = count->n_extended;
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+        if (requested_revision_of(count, count->extended[middle]) > revision)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < count->n_extended && count->extended[low] == slot;
 }
 
 static bool is_live(const struct usage_count *count, uint32_t slot)
@@ -48,78 +61,97 @@ static bool is_live(const struct usage_count *count, uint32_t slot)
 /* Returns true if a live extension is counted instead of this grant. */
 static bool is_continued(const struct usage_count *count, uint32_t slot)
 {
-    uint32_t next = extension_next(count->store, slot);
-    return next != 0 && store_record(count->store, next)->policy == count->policy && is_live(count, next);
+    const uint32_t next = extension_next(count->store, slot);
+    return next != 0 && store_record(count->store, next)->policy == store_record(count->store, slot)->policy &&
+           is_live(count, next);
 }
 
-static void count_grant(struct usage_count *count, uint32_t slot)
+static bool count_concurrent(struct subject_search *search, uint32_t slot)
 {
-    const struct record *record = store_record(count->store, slot);
-    int64_t now_ms = count->request->now_ms;
-    bool extended = count->n_extended > 0 && count->extended[count->n_extended - 1] == slot;
-    count->n_extended -= extended;
-    if (record->policy != count->policy)
-        return;
-    if (!extended && is_live(count, slot))
-        count->usage.concurrent += !is_continued(count, slot);
-    else if (!extended)
-        count_end(count, slot);
-    if ((int64_t)u48_get(record->requested_ms) > now_ms - count->limits->window_ms) {
-        count->usage.requests++;
-        /* Most subjects request the same resource repeatedly, so consecutive duplicates are recorded once. */
-        if (count->limits->resources > 0 &&
-            (count->n_resources == 0 || count->resources[count->n_resources - 1] != record->resource))
-            count->resources[count->n_resources++] = record->resource;
-    }
+    struct usage_count *count = search->arg;
+    count->usage.concurrent += is_live(count, slot) && !is_continued(count, slot) && !is_extended(count, slot);
+    return count->usage.concurrent <= count->limits->concurrent;
 }
 
-static int compare_strings(const void *a, const void *b)
+static bool count_request(struct subject_search *search, uint32_t slot)
 {
-    string_id x = *(const string_id *)a, y = *(const string_id *)b;
-    return x < y ? -1 : x > y;
+    struct usage_count *count = search->arg;
+    (void)slot;
+    return ++count->usage.requests <= count->limits->requests;
 }
 
-/* Counts the distinct resources. The order of string IDs differs between processes, but their number does not. */
-static uint32_t count_different(struct usage_count *count)
+static bool count_resource(struct subject_search *search, uint32_t slot)
 {
-    uint32_t different = 0;
-    count->resources[count->n_resources++] = strings_find(&count->store->strings, count->request->terms->resource);
-    qsort(count->resources, count->n_resources, sizeof count->resources[0], compare_strings);
-    for (uint32_t i = 0; i < count->n_resources; i++)
-        different += i == 0 || count->resources[i] != count->resources[i - 1];
-    return different;
+    struct usage_count *count = search->arg;
+    const struct slice resource = store_string(count->store, store_record(count->store, slot)->resource);
+    count->usage.resources += !slice_equal(resource, count->request->terms->resource);
+    return count->usage.resources <= count->limits->resources;
 }
 
-/* Collects the extended grants. There are at most `n_grants`, because they have the same subject. */
-static void collect_extended(struct usage_count *count, uint32_t n_grants)
+/* Stops at a grant that has ended within the cool-down. A grant that has effectively ended, but whose final event is
+ * still pending, is treated as having ended just now. */
+static bool find_recent_end(struct subject_search *search, uint32_t slot)
 {
-    struct grant_id extends = count->request->terms->extends;
-    if (grant_id_is_zero(extends))
-        return;
-    count->extended = mem_alloc(n_grants * sizeof count->extended[0]);
-    for (uint32_t slot = slot_find(count->store, extends); slot != 0 && count->n_extended < n_grants;
-         slot = extension_previous(count->store, slot))
-        count->extended[count->n_extended++] = slot;
+    struct usage_count *count = search->arg;
+    struct grant grant;
+    if (is_live(count, slot) || is_extended(count, slot))
+        return true;
+    slot_read(count->store, slot, &grant);
+    const int64_t since_ms = grant.ended_ms == 0 ? 0 : count->request->now_ms - grant.ended_ms;
+    if (since_ms < count->limits->cool_down_ms)
+        count->usage.since_end_ms = since_ms;
+    return count->usage.since_end_ms < 0;
+}
+
+static void search_grants(struct usage_count *count, const struct policy *policy, struct subject_search search)
+{
+    search.subject = count->request->terms->subject;
+    search.policy = policy->name;
+    search.arg = count;
+    subject_index_search(count->store, &search);
+}
+
+static void check_cool_down(struct usage_count *count, const struct policy *policy)
+{
+    struct subject_search search = {.resource = count->request->terms->resource,
+                                    .criterion = SUBJECT_ENDED_AFTER,
+                                    .time_ms = count->request->now_ms - count->limits->cool_down_ms,
+                                    .visit = find_recent_end};
+    search_grants(count, policy, search);
+    /* A bulk revocation in progress may have ended any live grant. */
+    search.criterion = count->store->bulk_revocations.n > 0 ? SUBJECT_LIVE : SUBJECT_DUE_BY;
+    search.time_ms = count->request->now_ms;
+    if (count->usage.since_end_ms < 0)
+        search_grants(count, policy, search);
 }
 
 void policy_usage_count(const struct store *store, const struct policy_request *request, const struct policy *policy,
                         const struct policy_rule *rule, struct policy_usage *usage)
 {
     const struct index_list *list = index_find(store, INDEX_SUBJECT, request->terms->subject);
-    uint32_t n_grants = list == NULL ? 0 : list->count;
-    struct usage_count count = {.store = store, .request = request, .limits = &rule->limits};
-    count.usage.since_end_ms = -1;
-    count.usage.overflow = n_grants > LIMIT_POLICY_GRANT_SCAN;
-    count.policy = strings_find(&store->strings, policy->name);
-    if (!count.usage.overflow && count.policy != 0) {
-        count.resources = mem_alloc((n_grants + 1) * sizeof count.resources[0]);
-        collect_extended(&count, n_grants);
-        for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
-             slot = index_next(store, INDEX_SUBJECT, list->string, slot))
-            count_grant(&count, slot);
-        count.usage.resources = count_different(&count);
-        free(count.resources);
-        free(count.extended);
-    }
+    const struct policy_limits *limits = &rule->limits;
+    const int64_t window_start_ms = request->now_ms - limits->window_ms;
+    *usage = (struct policy_usage){
+        .resources = 1, .since_end_ms = -1, .overflow = list != NULL && list->count > LIMIT_POLICY_GRANT_SCAN};
+    if (list == NULL || usage->overflow)
+        return;
+    struct usage_count count = {store, request, limits, *usage};
+    if (!grant_id_is_zero(request->terms->extends))
+        count.next_extended = slot_find(store, request->terms->extends);
+    if (limits->concurrent > 0)
+        search_grants(&count, policy, (struct subject_search){.criterion = SUBJECT_LIVE, .visit = count_concurrent});
+    if (limits->requests > 0)
+        search_grants(&count, policy,
+                      (struct subject_search){
+                          .criterion = SUBJECT_REQUESTED_AFTER, .time_ms = window_start_ms, .visit = count_request});
+    if (limits->resources > 0)
+        search_grants(&count, policy,
+                      (struct subject_search){.criterion = SUBJECT_REQUESTED_AFTER,
+                                              .time_ms = window_start_ms,
+                                              .is_once_per_resource = true,
+                                              .visit = count_resource});
+    if (limits->cool_down_ms > 0)
+        check_cool_down(&count, policy);
+    free(count.extended);
     *usage = count.usage;
 }

@@ -5,7 +5,8 @@
 #include "proto/policy/policy.h"
 #include "store/state/internal.h"
 
-/* Fills `usage` for the request's subject under this rule. Examines at most LIMIT_POLICY_GRANT_SCAN grants. */
+/* Fills `usage` for the request's subject, as far as the rule's limits need it. A count stops at its limit plus one.
+ * `since_end_ms` refers to any grant that has ended within the cool-down, and is -1 if there is none. */
 void policy_usage_count(const struct store *store, const struct policy_request *request, const struct policy *policy,
                         const struct policy_rule *rule, struct policy_usage *usage);
 

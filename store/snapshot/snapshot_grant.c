@@ -6,6 +6,7 @@
 #include "proto/model.h"
 #include "store/lookup/extensions.h"
 #include "store/snapshot/restore.h"
+#include "store/state/subject_index.h"
 
 static const char *check_strings(const struct grant *grant)
 {
@@ -239,6 +240,7 @@ static const char *link_all(struct store *store, struct step *steps)
         const char *why = link_parent(store, steps[i].slot);
         if (why != NULL)
             return why;
+        subject_index_add(store, steps[i].slot);
     }
     link_approvals(store);
     for (uint32_t slot = 1; slot < store->records.n_items; slot++)

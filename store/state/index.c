@@ -211,6 +211,13 @@ const struct index_list *index_find(const struct store *store, enum index_kind k
     return item == 0 ? NULL : list_at(store, item);
 }
 
+struct index_list *index_subject_list(struct store *store, uint32_t slot)
+{
+    const uint32_t item = find_item(store, INDEX_SUBJECT, store_record(store, slot)->subject);
+    CHECK(item != 0);
+    return list_at(store, item);
+}
+
 const struct index_list *index_policy_from(const struct store *store, struct slice policy, bool behind)
 {
     const struct index_list *first = NULL;

@@ -5,7 +5,7 @@
  *   point_table.c, barriers.c, sessions.c                     enforcement points and their reports
  *   index.c               lists by subject, resource, ...     parent_index.c      parents and children
  *   timers.c              deadlines                           digest.c            digest of the whole state
- *   requesters.c          memory usage of each requester
+ *   requesters.c          memory usage of each requester      subject_index.c   searches in a subject's grants
  *
  * The other directories of store/ build on this one, in the order that store/README.md lists.
  *
@@ -49,6 +49,7 @@ struct links {
     uint32_t has_responsible : 1;     /* The grant has a responsible person. */
     uint32_t has_relatives : 1;       /* The grant has a struct parent_entry. */
     uint32_t has_extra_approvals : 1; /* See extra_approvals.h. */
+    uint32_t has_subject_node : 1;    /* The grant is in its subject's search tree (subject_index.h). */
     struct list_node index[INDEX_KINDS];
 };
 _Static_assert(sizeof(struct links) == 48, "the store keeps up to a million of these");
@@ -60,6 +61,7 @@ struct index_list {
     uint32_t kind;
     uint32_t head, tail; /* Slots. */
     uint32_t count;
+    uint32_t root; /* For INDEX_SUBJECT, the root of the search tree (subject_index.h), or 0. */
 };
 
 /* The entry of a grant that has a parent, children, or a request to extend it. Few grants have one, so a hash table
@@ -144,6 +146,8 @@ struct store {
         bool has_work; /* The next ADVANCE has work to do. */
         uint32_t next; /* The next slot that the scan over all grants examines, or 0 if it must be looked up. */
     } movers;
+    struct item_pool subject_nodes;
+    struct order logins_by_token, unfinished_tasks, stopped_tasks; /* See store/lookup/object_orders.h. */
     struct requesters requesters;
     struct item_pool parent_index;
     struct table parent_index_slots;
@@ -231,6 +235,8 @@ void index_add_approval(struct store *store, uint32_t slot, uint32_t approval);
 void index_remove_all(struct store *store, uint32_t slot);
 /* Returns the list of grants that have this string in this field, or NULL if there are none. */
 const struct index_list *index_find(const struct store *store, enum index_kind kind, struct slice text);
+/* Returns the INDEX_SUBJECT list that contains the grant. */
+struct index_list *index_subject_list(struct store *store, uint32_t slot);
 /* Returns the INDEX_POLICY list with the smallest name that is not less than `policy` or, if `behind` is true, greater
  * than `policy`. Returns NULL if there is none. Grants without a policy also have a list, so these lists together
  * contain all grants. */

@@ -33,13 +33,14 @@ void sessions_free(struct sessions *sessions)
 {
     slabs_free(&sessions->items);
     table_free(&sessions->table);
+    order_free(&sessions->order);
     free(sessions->gone);
     *sessions = (struct sessions){0};
 }
 
 size_t sessions_bytes(const struct sessions *sessions)
 {
-    return slabs_bytes(&sessions->items) + table_bytes(&sessions->table);
+    return slabs_bytes(&sessions->items) + table_bytes(&sessions->table) + order_bytes(&sessions->order);
 }
 
 uint32_t sessions_find(const struct sessions *sessions, const struct points *points, const struct random_id *id)
@@ -52,6 +53,26 @@ uint32_t sessions_find(const struct sessions *sessions, const struct points *poi
             break;
     }
     return item;
+}
+
+struct session_key {
+    const struct sessions *sessions;
+    uint64_t registered;
+    const struct random_id *id;
+};
+
+static bool is_at_or_before(uint64_t item, const void *arg)
+{
+    const struct session_key *key = arg;
+    const struct session_item *session = session_at(key->sessions, (uint32_t)item);
+    const uint64_t registered = u48_get(session->registered);
+    return registered != key->registered ? registered < key->registered
+                                         : memcmp(session->id.bytes, key->id->bytes, sizeof key->id->bytes) <= 0;
+}
+
+uint32_t sessions_upper_bound(const struct sessions *sessions, uint64_t registered, const struct random_id *id)
+{
+    return order_lower_bound(&sessions->order, is_at_or_before, &(struct session_key){sessions, registered, id});
 }
 
 uint32_t sessions_insert(struct sessions *sessions, struct points *points, const struct session_item *session,
@@ -71,11 +92,16 @@ uint32_t sessions_insert(struct sessions *sessions, struct points *points, const
     digest_add(&point->sessions_sum, digest);
     sessions->n++;
     table_insert(&sessions->table, item, hash_id(sessions, &stored->id));
+    order_insert(&sessions->order, sessions_upper_bound(sessions, u48_get(stored->registered), &stored->id), item);
     return item;
 }
 
 static void free_item(struct sessions *sessions, uint32_t item)
 {
+    const struct session_item *session = session_at(sessions, item);
+    const uint32_t position = sessions_upper_bound(sessions, u48_get(session->registered), &session->id) - 1;
+    CHECK(order_at(&sessions->order, position) == item);
+    order_remove(&sessions->order, position);
     table_remove(&sessions->table, item, hash_item(sessions, item));
     slabs_release(&sessions->items, item);
 }

@@ -6,6 +6,7 @@
 #ifndef LAPSE_STORE_STATE_SESSIONS_H
 #define LAPSE_STORE_STATE_SESSIONS_H
 
+#include "store/memory/order.h"
 #include "store/state/digest.h"
 #include "store/state/point_table.h"
 
@@ -26,6 +27,7 @@ struct session_item {
 struct sessions {
     struct slabs items;
     struct table table; /* By ID. */
+    struct order order; /* All items, including stale ones, by `registered` and ID. */
     uint32_t n;
     uint64_t seed;
     uint32_t *gone; /* Heads of the session lists of removed points. */
@@ -47,6 +49,8 @@ static inline bool session_is_live(const struct session_item *session, const str
 }
 /* Returns the item of the open session with this ID, or 0. */
 uint32_t sessions_find(const struct sessions *sessions, const struct points *points, const struct random_id *id);
+/* Returns the position in `order` of the first session after (`registered`, `id`). */
+uint32_t sessions_upper_bound(const struct sessions *sessions, uint64_t registered, const struct random_id *id);
 /* Adds a new session to its point's list, and takes ownership of its description. */
 uint32_t sessions_insert(struct sessions *sessions, struct points *points, const struct session_item *session,
                          struct store_digest digest);

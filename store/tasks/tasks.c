@@ -14,6 +14,7 @@
 #include "store/lookup/bulk_revocation_match.h"
 #include "store/lookup/extensions.h"
 #include "store/lookup/grant_state.h"
+#include "store/lookup/object_orders.h"
 #include "store/memory/pair.h"
 #include "store/tasks/limits.h"
 
@@ -336,7 +337,7 @@ void tasks_grant_ended(struct apply *apply, uint32_t slot)
 void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason)
 {
     const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
+    for (uint32_t i = 0; (object = tasks_unfinished_at(apply->store, i)) != NULL; i++) {
         struct task task = tasks_read(object);
         stop_task(apply->store, &task, by, reason);
     }
@@ -345,7 +346,7 @@ void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason)
 void tasks_stop_orphans(struct apply *apply, struct slice by, struct slice reason)
 {
     const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
+    for (uint32_t i = 0; (object = tasks_unfinished_at(apply->store, i)) != NULL; i++) {
         struct task task = tasks_read(object);
         if (tasks_state_at(apply->store, &task, apply->now_ms) == TASK_REVOKED)
             stop_task(apply->store, &task, by, reason);
@@ -355,9 +356,9 @@ void tasks_stop_orphans(struct apply *apply, struct slice by, struct slice reaso
 bool tasks_have_responsible(const struct store *store, const struct person_names *person)
 {
     const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
+    for (uint32_t i = 0; (object = tasks_unfinished_at(store, i)) != NULL; i++) {
         const struct task task = tasks_read(object);
-        if (task.ended_ms == 0 && person_has_name(person, task.responsible))
+        if (person_has_name(person, task.responsible))
             return true;
     }
     return false;
@@ -427,7 +428,7 @@ void tasks_widen_scope(const struct apply *apply, uint32_t slot, bool is_revoked
     /* The list of descendants is full and may be incomplete, so check all tasks. A derived grant cannot be extended, so
      * a task that a descendant started has that descendant's ID. */
     const struct object *object;
-    for (uint32_t i = 0; n == LIMIT_CASCADE && (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
+    for (uint32_t i = 0; n == LIMIT_CASCADE && (object = tasks_unfinished_at(store, i)) != NULL; i++) {
         const uint32_t root = slot_find(store, tasks_read(object).id);
         if (is_below(store, root, slot))
             cover_task(apply, root, resource, scope);
@@ -451,9 +452,9 @@ struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_r
         accounts_names(store, filter->person.len > 0 ? filter->person : filter->responsible);
     struct stopped_tasks stopped = {0};
     const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
+    for (uint32_t i = 0; (object = tasks_unfinished_at(store, i)) != NULL; i++) {
         struct task task = tasks_read(object);
-        if (task.ended_ms > 0 || apply->now_ms >= task.deadline_ms ||
+        if (apply->now_ms >= task.deadline_ms ||
             !(is_of_person(&task, filter, &person) || revokes_root(apply, entry, &task)))
             continue;
         stopped.n++;

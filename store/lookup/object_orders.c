@@ -1,0 +1,114 @@
+#include "store/lookup/object_orders.h"
+
+#include "base/check.h"
+#include "proto/model.h"
+#include "proto/policy/login.h"
+#include "proto/policy/task.h"
+
+/* A position in an order of objects. Logins are ordered by token and name, and tasks by name. */
+struct order_key {
+    struct slice token, name;
+};
+
+static const struct object *object_in(const struct order *order, uint32_t i)
+{
+    return i < order->n ? (const struct object *)(uintptr_t)order_at(order, i) : NULL;
+}
+
+static struct order_key key_of(const struct object *object)
+{
+    struct wire_reader reader = wire_reader(object->value);
+    for (struct wire_field field; object->kind == OBJECT_LOGIN && wire_next(&reader, &field);)
+        if (field.number == FIELD_LOGIN_TOKEN)
+            return (struct order_key){field.bytes, object->name};
+    return (struct order_key){.name = object->name};
+}
+
+static bool is_before_key(uint64_t value, const void *arg)
+{
+    const struct order_key *key = arg, own = key_of((const struct object *)(uintptr_t)value);
+    const int order = slice_compare(own.token, key->token);
+    return order != 0 ? order < 0 : slice_compare(own.name, key->name) < 0;
+}
+
+static uint32_t find_position(const struct order *order, struct order_key key)
+{
+    return order_lower_bound(order, is_before_key, &key);
+}
+
+static void add_object(struct order *order, const struct object *object)
+{
+    order_insert(order, find_position(order, key_of(object)), (uintptr_t)object);
+}
+
+/* Removes the object if the order has it. */
+static void remove_object(struct order *order, const struct object *object)
+{
+    const uint32_t position = find_position(order, key_of(object));
+    if (object_in(order, position) == object)
+        order_remove(order, position);
+}
+
+void object_orders_add_login(struct store *store, const struct object *object)
+{
+    add_object(&store->logins_by_token, object);
+}
+
+void object_orders_remove_login(struct store *store, const struct object *object)
+{
+    remove_object(&store->logins_by_token, object);
+}
+
+void object_orders_add_task(struct store *store, const struct object *object)
+{
+    struct task task = {.state = 0};
+    CHECK(task_read(object->value, &task));
+    if (task.ended_ms == 0)
+        add_object(&store->unfinished_tasks, object);
+    if (task.ended_ms == 0 && task.state != TASK_ACTIVE)
+        add_object(&store->stopped_tasks, object);
+}
+
+void object_orders_remove_task(struct store *store, const struct object *object)
+{
+    remove_object(&store->unfinished_tasks, object);
+    remove_object(&store->stopped_tasks, object);
+}
+
+const struct object *logins_with_token_at(const struct store *store, struct slice subject, struct slice token,
+                                          uint32_t i)
+{
+    char buf[LOGIN_NAME_SIZE];
+    memcpy(buf, subject.data, subject.len);
+    buf[subject.len] = ' ';
+    const struct order_key first = {token, slice_of(buf, subject.len + 1)};
+    const struct object *object = object_in(&store->logins_by_token, find_position(&store->logins_by_token, first) + i);
+    return object != NULL && slice_starts_with(object->name, first.name) && slice_equal(key_of(object).token, token)
+               ? object
+               : NULL;
+}
+
+const struct object *tasks_unfinished_at(const struct store *store, uint32_t i)
+{
+    return object_in(&store->unfinished_tasks, i);
+}
+
+const struct object *tasks_next_stopped(const struct store *store, struct slice after)
+{
+    const uint32_t i = find_position(&store->stopped_tasks, (struct order_key){.name = after});
+    const struct object *object = object_in(&store->stopped_tasks, i);
+    return object != NULL && slice_equal(object->name, after) ? object_in(&store->stopped_tasks, i + 1) : object;
+}
+
+void object_orders_free(struct store *store)
+{
+    order_free(&store->logins_by_token);
+    order_free(&store->unfinished_tasks);
+    order_free(&store->stopped_tasks);
+}
+
+size_t object_orders_bytes(const struct store *store)
+{
+    return order_bytes(&store->logins_by_token) + order_bytes(&store->unfinished_tasks) +
+           order_bytes(&store->stopped_tasks);
+}
