@@ -13,8 +13,13 @@ unit_programs += {
     'test_store_offers.c',
     'test_object_table.c', 'test_store.c', 'test_store_barriers.c', 'test_store_bulk_revocations.c', 'test_store_bulk_revocations_random.c',
     'test_store_many_points.c', 'test_store_model.c', 'test_store_named_barriers.c', 'test_store_exposures.c', 'test_store_points.c', 'test_store_points_model.c',
-    'test_store_rules.c', 'test_store_shares.c', 'test_store_snapshot.c'),
+    'test_store_rules.c', 'test_store_shares.c', 'test_store_snapshot.c', 'test_subject_index.c'),
     [store_dep, threads_dep]],
+  # Counts executed basic blocks, so it has its own instrumented copy of the store, with a fixed hash seed.
+  'store-growth': [files('governance/admin_roles_fixture.c', 'governance/governed_fixture.c', 'governance/logins_fixture.c', 'store_fixture.c', 'test_store_growth.c'),
+    declare_dependency(dependencies: model_dep, link_with: static_library('lapse-store-counted', store_sources, dependencies: model_dep,
+      c_args: ['-fsanitize-coverage=trace-pc', '-Dgetentropy=get_fixed_entropy', '-g0'], implicit_include_directories: false,
+      override_options: ['optimization=0', 'b_sanitize=none'], build_by_default: false))],
   # Tests compatibility with nodes of the next release.
   'store-next': [files('points_fixture.c', 'random/random_commands.c', 'random/random_logins.c', 'store_fixture.c', 'test_store_levels.c', 'test_store_twins.c') +
     next_levels, [store_dep, threads_dep]],
