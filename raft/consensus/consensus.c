@@ -217,9 +217,11 @@ int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *ev
     if (rv == 0) {
         bool changed = false;
         const bool has_vote = update->flags & (RAFT_UPDATE_CURRENT_TERM | RAFT_UPDATE_VOTED_FOR);
-        /* A candidate's only messages are vote requests, which do not wait for its own vote (consensus_vote.c). */
-        const bool is_candidate = core->raft.state == RAFT_CANDIDATE;
-        if (has_vote && !is_candidate)
+        /* The requests of a new election do not wait for the candidate's own vote (consensus_vote.c). A candidate in
+         * its pre-vote can also vote for another node, and that response must wait. */
+        const bool starts_election =
+            has_vote && core->raft.state == RAFT_CANDIDATE && core->raft.voted_for == core->options.node_id;
+        if (has_vote && !starts_election)
             consensus_persist_vote(core, core->raft.current_term, core->raft.voted_for);
         if (update->flags & RAFT_UPDATE_ENTRIES) {
             for (unsigned i = 0; i < update->entries.n; i++)
@@ -230,7 +232,7 @@ int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *ev
             for (unsigned i = 0; i < update->messages.n; i++)
                 send_message(core, &update->messages.batch[i]);
         }
-        if (has_vote && is_candidate)
+        if (starts_election)
             consensus_persist_vote(core, core->raft.current_term, core->raft.voted_for);
         if (core->raft.commit_index > core->commit)
             core->commit = core->raft.commit_index;

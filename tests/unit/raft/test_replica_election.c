@@ -1,6 +1,7 @@
 /* Tests elections on slow disks. Whichever disks are slow, a failed leader must cost one term and a few syncs. */
 
 #include "base/check.h"
+#include "raft/peers/message.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -107,6 +108,57 @@ Test(replica_election, a_candidate_does_not_lead_before_its_own_vote_is_durable)
     fixture_run(fixture, 1);
     expect_eq(fixture_status(candidate).state, REPLICA_LEADER);
     expect_eq(fixture_status(candidate).term, term);
+    fixture_free(fixture);
+}
+
+/* Delivers a vote request for `term` from a candidate whose log ends at `index`, with an entry of the previous term. */
+static void request_vote(struct fixture_node *voter, uint64_t from, uint64_t term, uint64_t index)
+{
+    const struct message request = {
+        .type = MESSAGE_VOTE_REQUEST,
+        .envelope = {.term = term, .life = from, .stamp = 1},
+        .vote_request = {.term = term, .index = index, .index_term = term - 1, .disrupt_leader = true}};
+    struct buf frame;
+    struct lapse_error error;
+    buf_init(&frame, 1024);
+    expect(lapse_is_ok(frame_encode(&request, &frame)));
+    expect(lapse_is_ok(replica_receive(voter->replica, from, buf_slice(&frame), &error)), "%s", error.message);
+    replica_flush(voter->replica);
+    buf_free(&frame);
+}
+
+static bool is_granted_vote_in_flight(const struct fixture *fixture)
+{
+    struct message message;
+    for (const struct fixture_frame *frame = fixture->frames; frame != NULL; frame = frame->next) {
+        expect(lapse_is_ok(frame_decode(buf_slice(&frame->bytes), &message, NULL)));
+        if (message.type == MESSAGE_VOTE && message.vote.granted)
+            return true;
+    }
+    return false;
+}
+
+Test(replica_election, a_node_in_its_pre_vote_sends_its_vote_for_another_node_only_when_it_is_durable)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *leader = fixture_leader(fixture), *voter = fixture_follower(fixture);
+    const uint64_t term = fixture_status(leader).term + 1;
+    fixture_fill(leader, 3, 1);
+    fixture_run(fixture, 50);
+    fixture_kill(leader);
+    struct fixture_node *other = &fixture->nodes[5 - leader->id - voter->id];
+    fixture_kill(other);
+    request_vote(voter, other->id, term, 1); /* The voter enters the term, but rejects the short log. */
+    fixture_run(fixture, 3000);
+    expect_eq(fixture_status(voter).state, REPLICA_CANDIDATE);
+    expect_eq(fixture_status(voter).term, term);
+
+    voter->hold_disk = true;
+    request_vote(voter, leader->id, term, 1000);
+    expect_not(is_granted_vote_in_flight(fixture), "after a crash, the node could vote again in this term");
+    expect(fixture_do_job(voter));
+    replica_flush(voter->replica);
+    expect(is_granted_vote_in_flight(fixture));
     fixture_free(fixture);
 }
 
