@@ -459,11 +459,6 @@ static void run_iteration_task(struct client_task *task)
 
 /* --- Moving sessions to another grant ----------------------------------------------------------------------------- */
 
-bool guard_may_move(const struct lapse_guard *guard, struct grant_id from, struct grant_id to)
-{
-    return guard->sessions.has_had_lease || guard_cache_extends(guard->cache, to, from);
-}
-
 /* Finds another cached grant under which the session can continue. The search needs no contact with the cluster, just
  * as a session continues under its own grant without contact. A session with a token never moves, because a token
  * belongs to one grant. */
@@ -472,14 +467,13 @@ static bool find_grant(void *arg, const struct grant_query *query, int64_t time_
     const struct lapse_guard *guard = arg;
     if (query->token_sha256.len > 0)
         return false;
-    struct guard_match match = guard_cache_find(guard->cache, query, time_ms);
+    const struct guard_match match = guard->sessions.has_had_lease
+                                         ? guard_cache_find(guard->cache, query, time_ms)
+                                         : guard_cache_find_extension(guard->cache, query, time_ms, grant->id);
     if (match.entry == NULL || match.verdict != GRANT_ALLOWS || match.entry->max_uses > 0)
         return false;
-    struct session_grant found = {.deadline_ms = match.entry->deadline_ms};
-    CHECK(lapse_is_ok(grant_id_parse(slice_str(match.entry->id), &found.id)));
-    if (!guard_may_move(guard, grant->id, found.id))
-        return false;
-    *grant = found;
+    grant->deadline_ms = match.entry->deadline_ms;
+    CHECK(lapse_is_ok(grant_id_parse(slice_str(match.entry->id), &grant->id)));
     return true;
 }
 

@@ -242,8 +242,10 @@ bool lapse_guard_session_move(struct lapse_guard_session *session, const char *g
     pthread_mutex_lock(&guard->lock);
     const int64_t now_ms = guard_session_time(guard).ms, until_ms = atomic_load(&session->until_ms);
     const struct guard_entry *entry = guard_cache_get(guard->cache, target.id);
-    const bool moves = entry != NULL && guard_may_move(guard, session->group->grant, target.id) && now_ms < until_ms &&
-                       entry->deadline_ms > until_ms && entry->max_uses == 0 && session->query.token_sha256.len == 0 &&
+    const bool may_move =
+        guard->sessions.has_had_lease || guard_cache_extends(guard->cache, target.id, session->group->grant);
+    const bool moves = entry != NULL && may_move && now_ms < until_ms && entry->deadline_ms > until_ms &&
+                       entry->max_uses == 0 && session->query.token_sha256.len == 0 &&
                        guard_entry_allows(entry, &session->query, now_ms) == GRANT_ALLOWS;
     if (moves) {
         target.deadline_ms = entry->deadline_ms;

@@ -6,6 +6,7 @@
  * All hashes are computed first and their buckets are prefetched, so that the CPU cache misses overlap. */
 #include "client/lib/guard/guard_locks.h"
 #include "client/lib/guard/guard_table.h"
+#include "proto/grant/identifiers.h"
 
 /* Maximum number of patterns that cover a path of LIMIT_PATH bytes. */
 #define PATTERNS_MAX (LIMIT_PATH / 2 + 2)
@@ -133,6 +134,29 @@ struct guard_match guard_cache_find(const struct guard_cache *cache, const struc
         return best;
     for (uint32_t i = 1; i < patterns.n && !is_settled(&best); i++)
         search_bucket(table, patterns.hashes[i], query, now_ms, &grant, &best);
+    return best;
+}
+
+struct guard_match guard_cache_find_extension(const struct guard_cache *cache, const struct grant_query *query,
+                                              int64_t now_ms, struct grant_id earlier)
+{
+    const struct guard_table *table = atomic_load(&cache->table);
+    struct guard_match best = {NULL, GRANT_NOT_ACTIVE};
+    struct grant grant;
+    struct patterns patterns;
+    struct grant_id id;
+
+    if (!lapse_is_ok(resource_validate(query->resource, false, NULL)))
+        return best;
+    hash_patterns(cache, table, query, &patterns);
+    clear_grant(&grant);
+    for (uint32_t i = 0; i < patterns.n; i++) {
+        const struct guard_entry *entry = atomic_load(&table->buckets[patterns.hashes[i] & table->mask].head);
+        for (; entry != NULL; entry = atomic_load(&entry->next[table->links]))
+            if (entry->tag == guard_hash_tag(patterns.hashes[i]) &&
+                lapse_is_ok(grant_id_parse(slice_str(entry->id), &id)) && guard_cache_extends(cache, id, earlier))
+                consider_entry(entry, query, now_ms, &grant, &best);
+    }
     return best;
 }
 

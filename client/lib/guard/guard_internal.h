@@ -341,10 +341,6 @@ void guard_end_overdue(struct lapse_guard *guard);
 /* Requests an exposure report as of the current revision. With `needs_scan`, it also requests a scan for leftover
  * sessions. Call it under the lock. */
 void guard_request_evidence(struct lapse_guard *guard, bool needs_scan);
-/* Returns true if a session may move between these grants. Barriers may skip an instance until its first lease, and the
- * exposure of the previous instance then covers only the extensions of a session's grant (rule P10 in
- * docs/design/leases.md). Call it under the lock. */
-bool guard_may_move(const struct lapse_guard *guard, struct grant_id from, struct grant_id to);
 /* Schedules an iteration of the guard's thread. Any thread may call it. */
 void guard_wake(struct lapse_guard *guard);
 

@@ -173,8 +173,10 @@ struct guard_sessions {
     size_t heap_n, heap_capacity;
     TAILQ_HEAD(, lapse_guard_session) calls;
     TAILQ_HEAD(, lapse_guard_session) ending; /* The sessions in the state ENDING, oldest first. */
-    uint64_t received;  /* The latest revision that was applied to the cache, as in guard_state. */
-    bool has_had_lease; /* The current instance has received a lease, so barriers no longer skip it. */
+    uint64_t received; /* The latest revision that was applied to the cache, as in guard_state. */
+    /* The current instance has received a lease. Until then, barriers may skip it, so a session may move only to an
+     * extension of its grant, which the previous instance's exposure covers (rule P10 in docs/design/leases.md). */
+    bool has_had_lease;
     struct guard_exposures exposures;
     TAILQ_HEAD(deferred_sessions, lapse_guard_session) deferred; /* Ordered by `record_us`. */
     /* When `deferred` is checked next, or INT64_MAX. Closing a session does not postpone the check, so that a series

@@ -121,6 +121,8 @@ Test(guard_moves, G11_a_session_moves_to_an_extension_before_the_first_lease_of_
 {
     struct fixture f;
     struct lapse_guard_session *session = keep_session_without_lease(&f, 2);
+    const struct fake_grant unrelated = write_grant_spec(5, fake_edge_time_ms(f.edge) + 2 * 3600 * 1000);
+    (void)fake_edge_put(f.edge, &unrelated);
     (void)end_grant(&f, 2, GRANT_EXPIRED);
     WAIT_FOR(&f.seen, f.seen.n_ends + f.seen.n_moves == 1);
     expect_eq(f.seen.n_ends, 0);
