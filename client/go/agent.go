@@ -43,7 +43,7 @@ const (
 
 	batchVersion = 2                     // The version of the agent's protocol that introduced batches and deferred recording.
 	batchSize    = 200                   // This many session names fit into the 16 KiB that the agent accepts.
-	batchDelay   = 25 * time.Millisecond // How long a confirmation waits for others, unless a revocation needs it.
+	batchDelay   = 25 * time.Millisecond // Maximum time for which confirmations are collected. A termination sends them immediately.
 )
 
 // ErrUnavailable is wrapped by every error that results from an unreachable or misconfigured agent.
@@ -84,7 +84,7 @@ type run struct {
 	version int             // The version of the agent's protocol, or 0 for an agent of release 0.5.0.
 	lost    context.Context // Done when the event stream has closed.
 	open    sync.WaitGroup  // Counts the sessions that are open or whose confirmation is in progress.
-	flush   chan struct{}   // Makes the next batch of confirmations leave without delay.
+	flush   chan struct{}   // Requests that the next batch of confirmations is sent without delay.
 
 	// Agent.mu protects the remaining fields.
 	sequence     uint64

@@ -16,7 +16,7 @@ const RETRY_INTERVAL_MS = 200;
 const POOL_SIZE = 32;
 const BATCH_VERSION = 2; // The version of the agent's protocol that introduced batches and deferred recording.
 const BATCH_SIZE = 200; // This many session names fit into the 16 KiB that the agent accepts.
-const BATCH_DELAY_MS = 25; // How long a confirmation waits for others, unless a revocation needs it.
+const BATCH_DELAY_MS = 25; // Maximum time for which confirmations are collected. A termination sends them immediately.
 const ADDRESS_LENGTH_MAX = 45;
 const LOCK_PORT = 7480; // A UDP port, on which no data is exchanged.
 

@@ -107,7 +107,7 @@ static const struct exposure *find_session(const struct store *store, const stru
 }
 
 /* Returns true if a further session of the instance must be represented by the instance's TRUNCATED exposure, which a
- * later report can resolve. Nothing but an attestation would resolve a merged exposure (E6). */
+ * later report can resolve. Only an attestation would resolve a merged exposure (E6). */
 static bool is_instance_full(const struct store *store, const struct reporter *reporter)
 {
     if (store->level < LEVEL_SECOND)
@@ -159,8 +159,8 @@ static bool record_session(struct apply *apply, const struct reporter *reporter,
     return true;
 }
 
-/* Records that the point has more unverified sessions than its report or the store can list. An operator's attestation covers only
- * the sessions that the point had at that time, so a newer report opens the exposure again. */
+/* Records that the point has more unverified sessions than its report or the store can list. An operator's
+ * attestation covers only the sessions that the point had at that time, so a newer report opens the exposure again. */
 static void record_truncation(struct apply *apply, const struct reporter *reporter, bool is_newer)
 {
     struct exposure exposure = new_exposure(apply, reporter, EXPOSURE_TRUNCATED,
@@ -273,7 +273,8 @@ lapse_result exposures_validate_report(const struct command *command, struct lap
 }
 
 /* Resolves the exposures for which the report has evidence. The loops run backwards, because resolving an exposure
- * shifts the later ones in the table. `has_overflowed` means that the TRUNCATED exposure represents reported sessions. */
+ * shifts the later ones in the table. `has_overflowed` means that the TRUNCATED exposure represents reported
+ * sessions. */
 static void resolve_by_report(struct apply *apply, const struct reporter *reporter,
                               const struct exposure_report *report, bool has_overflowed)
 {

@@ -1,5 +1,5 @@
 /* Deferred sessions: the guard tracks and terminates them like all sessions, but reports them to the cluster only if
- * they turn out to be long or are terminated. See docs/design/enforcement.md#short-requests. */
+ * they outlive a delay or are terminated. See docs/design/enforcement.md#short-requests. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_DEFERRED_SESSIONS_H
 #define LAPSE_CLIENT_LIB_GUARD_DEFERRED_SESSIONS_H
 

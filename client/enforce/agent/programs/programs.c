@@ -64,7 +64,8 @@ struct programs {
     struct lapse_guard *guard;
     char directory[512];
     uint32_t record_after_ms;
-    /* Protects the members below. The guard's callback acquires it too, so it is never held during a call into the guard that can wait for a callback. */
+    /* Protects the members below. The guard's callback acquires it too, so it is never held during a call into the
+     * guard that can wait for a callback. */
     pthread_mutex_t lock;
     bool stopping;
     bool is_scanning; /* the guard has requested a scan, and it is not complete */
