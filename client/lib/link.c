@@ -185,8 +185,9 @@ static lapse_result copy_settings(struct link *link, const struct lapse_client_o
     link->has_fixed_endpoints = options->fixed_endpoints;
     link->membership_file = options->membership_file == NULL ? NULL : mem_strdup(options->membership_file);
     link->connect_timeout_ms = or_default(options->connect_timeout_ms, 1000);
-    link->keepalive_ms = or_default(options->keepalive_ms, 2000);
-    link->keepalive_timeout_ms = or_default(options->keepalive_timeout_ms, 2000);
+    /* An early ping lets TCP detect a broken path after the connect timeout. A slow node has more time to respond. */
+    link->keepalive_ms = or_default(options->keepalive_ms, 1000);
+    link->keepalive_timeout_ms = or_default(options->keepalive_timeout_ms, 3000);
     link->backoff_min_ms = or_default(options->backoff_min_ms, 20);
     link->backoff_max_ms = or_default(options->backoff_max_ms, 1000);
     if (link->backoff_max_ms < link->backoff_min_ms)

@@ -37,7 +37,7 @@
 #define HEDGE_FACTOR 5
 /* The smallest cluster that tolerates two failed nodes, and the divisor of the standby connection's keepalive there. */
 #define TWO_FAILURES_NODES_MIN 5
-#define KEEPALIVE_DIVISOR 4
+#define KEEPALIVE_DIVISOR 2
 
 static bool is_wanted(const struct link *link)
 {
@@ -271,10 +271,10 @@ static void start_call(struct link *link)
     const struct standby_request request = {
         .primary_node = link->current->node,
         .instance = {standby->instance, link->confirms_nodes ? sizeof standby->instance : 0}};
+    const uint32_t keepalive_ms = link->keepalive_ms / KEEPALIVE_DIVISOR + 1;
     if (has_short_keepalive(link))
-        grpc_channel_set_keepalive(standby->connection->channel, link->keepalive_ms / KEEPALIVE_DIVISOR + 1,
-                                   link->keepalive_timeout_ms / KEEPALIVE_DIVISOR + 1 +
-                                       (uint32_t)(link_round_trip_us(standby->connection) / 1000));
+        grpc_channel_set_keepalive(standby->connection->channel, keepalive_ms,
+                                   keepalive_ms + (uint32_t)(link_round_trip_us(standby->connection) / 1000));
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_IN);
     CHECK(lapse_is_ok(codec_encode(&schema_standby_request, &request, &bytes)));

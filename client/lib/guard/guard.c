@@ -721,8 +721,8 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
     struct lapse_client_options client = options->client;
     /* Make the keepalive interval longer than the interval of the guard's own pings, because the purpose of a long
      * lease is to reduce traffic. */
-    if (client.keepalive_ms == 0 && settings.lease_ms > LONG_LEASE_MS)
-        client.keepalive_ms = settings.lease_ms / 5 * 2;
+    if (client.keepalive_ms == 0)
+        client.keepalive_ms = (uint32_t)max_i64(settings.lease_ms, LONG_LEASE_MS) / 5 * 2;
     if (client.keepalive_timeout_ms == 0)
         client.keepalive_timeout_ms = KEEPALIVE_TIMEOUT_MS;
     if (lapse_is_ok(result))

@@ -68,9 +68,9 @@ struct lapse_client_options {
      * trust domain. */
     const char *server;
     uint32_t connect_timeout_ms; /* Timeout of a TCP connect. Default: 1000. */
-    uint32_t keepalive_ms;       /* Idle time during a call after which the client sends a ping. Default: 2000. */
+    uint32_t keepalive_ms;       /* Idle time during a call after which the client sends a ping. Default: 1000. */
     uint32_t
-        keepalive_timeout_ms; /* The connection is closed if a ping has no response within this time. Default: 2000. */
+        keepalive_timeout_ms; /* The connection is closed if a ping has no response within this time. Default: 3000. */
     /* After all endpoints have failed, the client waits for `backoff_min_ms` (default: 20), with jitter. The delay
      * doubles up to `backoff_max_ms` (default: 1000), which must not be less than the minimum. */
     uint32_t backoff_min_ms;

@@ -64,9 +64,9 @@ struct lapse_guard_location {
 };
 
 struct lapse_guard_options {
-    /* The connection to the cluster. Its certificate needs the enforcer role for `scope`. `calls_max` is not used. If
-     * the lease is longer than 5 s, the default of `keepalive_ms` is two fifths of the lease. The default of
-     * `keepalive_timeout_ms` is 10000, because a guard tries other nodes while it waits. */
+    /* The connection to the cluster. Its certificate needs the enforcer role for `scope`. `calls_max` is not used. The
+     * default of `keepalive_ms` is two fifths of the lease, but at least 2000. The default of `keepalive_timeout_ms` is
+     * 10000, because a guard tries other nodes while it waits. */
     struct lapse_client_options client;
     /* Required: the ID of this enforcement point, at most 64 bytes. A new process with the same ID fences the old
      * one. */
