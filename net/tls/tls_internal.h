@@ -5,6 +5,7 @@
  *   tls_stream.c     lifecycle of a connection            tls_connect.c  outgoing connections
  *   tls_bio.c        connects OpenSSL to a stream         tls_listen.c   incoming connections
  *   tls_pending.c    evicts pending connections           tls_socket.c   socket options and addresses
+ *   tls_handshakes.c schedules the server's handshakes
  */
 #ifndef LAPSE_NET_TLS_TLS_INTERNAL_H
 #define LAPSE_NET_TLS_TLS_INTERNAL_H
@@ -63,6 +64,9 @@ struct tls_settings {
  * CLOSED. */
 enum tls_state { TLS_RESOLVING, TLS_CONNECTING, TLS_HANDSHAKE, TLS_OPEN, TLS_DRAINING, TLS_LINGERING, TLS_CLOSED };
 
+/* The queues of tls_handshakes.c, in the order in which they are served. */
+enum tls_step_kind { TLS_STEP_RESPONDED, TLS_STEP_NEW, TLS_STEP_LATE, TLS_STEP_KINDS };
+
 struct tls_dial;
 
 struct tls_stream {
@@ -88,7 +92,14 @@ struct tls_stream {
     uint32_t network;
     uint64_t accepted_at, accepted_turn; /* Values of uv_now and of the loop's iteration counter at accept. */
     bool has_sent_data;                  /* The peer has sent data. */
+    uint32_t grace_extension_ms;         /* Addition to the grace period, after the handshake had to wait. */
     TAILQ_ENTRY(tls_stream) pending_entry;
+
+    /* State of an accepted connection's handshake (tls_handshakes.c). */
+    enum tls_step_kind step_kind; /* The queue for the next step. It must not change while the step is queued. */
+    struct fair_entry step_entry;
+    uint64_t step_queued_at; /* Value of uv_now when the step's input was read. */
+    bool has_responded;      /* The server has sent a handshake message. */
 
     /* Reading. */
     struct slice input; /* Ciphertext that OpenSSL may consume. It is set only during a call into OpenSSL. */
@@ -152,6 +163,13 @@ struct tls_listener {
     void *closed_arg;
 };
 
+/* The handshake steps that wait on one loop. Times are on the thread's CPU clock. */
+struct tls_handshakes {
+    struct fair_queue queues[TLS_STEP_KINDS];
+    int64_t credit_ns;    /* Time that steps may still use. It is negative after a long step. */
+    int64_t served_at_ns; /* Time at which `credit_ns` was computed. */
+};
+
 /* State and buffers that the streams of one loop share, so that an idle stream needs little memory. */
 struct tls_loop {
     uv_loop_t *loop;
@@ -161,11 +179,11 @@ struct tls_loop {
     uv_idle_t idle;
     unsigned handles;
     struct tls_stream_list dirty;
-    struct fair_queue queue;  /* Non-urgent streams whose input did not fit into the time budget of a loop iteration. */
-    uint64_t turn, turn_at;   /* Number of the current loop iteration, and uv_now at its start. */
-    uint64_t read_ns;         /* Time spent on the input of non-urgent streams in this loop iteration. */
-    unsigned handshake_steps; /* Handshake steps and accepts that are still allowed in this loop iteration. */
-    unsigned accepts;
+    struct fair_queue queue; /* Non-urgent streams whose input did not fit into the time budget of a loop iteration. */
+    uint64_t turn;           /* Number of the current loop iteration. */
+    uint64_t read_ns;        /* Time spent on the input of non-urgent streams in this loop iteration. */
+    unsigned accepts;        /* Accepts that are still allowed in this loop iteration. */
+    struct tls_handshakes handshakes;
     TAILQ_HEAD(, tls_listener) listeners; /* Listeners with a connection that waits to be accepted. */
     uv_timer_t accept_retry; /* Wakes the loop to check whether a slot for a pending connection has become free. */
     struct buf output;       /* Ciphertext from the current call into OpenSSL. It is empty between calls. */
@@ -189,6 +207,15 @@ bool tls_loop_has_time(const struct tls_stream *stream);
 /* Uses up the remaining time budget of this loop iteration, unless the stream is urgent. */
 void tls_loop_exhaust_budget(struct tls_stream *stream);
 
+/* tls_handshakes.c */
+void tls_handshakes_init(struct tls_handshakes *handshakes);
+/* Queues a handshake step for the input of an accepted stream. The stream reads nothing more until then. */
+void tls_handshakes_add(struct tls_stream *stream);
+void tls_handshakes_remove(struct tls_stream *stream);
+bool tls_handshakes_are_waiting(const struct tls_handshakes *handshakes);
+/* Runs the steps of one loop iteration. `is_busy` is true if open streams have used up the iteration's time budget. */
+void tls_handshakes_serve(struct tls_handshakes *handshakes, bool is_busy);
+
 /* tls_listen.c: accepts the waiting connection. Returns false if the listener is at its limit of pending connections
  * and cannot evict any. */
 bool tls_listener_try_accept(struct tls_listener *listener);
@@ -199,6 +226,8 @@ struct tls_stream *tls_stream_new(uv_loop_t *loop, struct tls_identity *identity
 void tls_stream_service(struct tls_stream *stream);
 /* Processes a stream that has been taken from the loop's queue. */
 void tls_stream_take_turn(struct tls_stream *stream);
+/* Passes the buffered input of an accepted stream to OpenSSL's handshake. */
+void tls_stream_step_handshake(struct tls_stream *stream);
 /* Starts the handshake once the TCP connection is established. */
 void tls_stream_start(struct tls_stream *stream);
 /* Closes the stream immediately. The code and the message are stored only if no reason has been recorded yet. */
@@ -221,6 +250,8 @@ bool tls_pending_reserve_slot(struct tls_pending_set *pending);
 void tls_pending_add(struct tls_pending_set *pending, struct tls_stream *stream, const struct sockaddr *address);
 /* Counts a connection for the network of `address`. Does nothing unless the connection is pending. */
 void tls_pending_set_address(struct tls_stream *stream, const struct sockaddr *address);
+/* Compensates a connection for the time that it has waited for the server's first response. */
+void tls_pending_extend_grace(struct tls_stream *stream);
 void tls_pending_remove(struct tls_stream *stream);
 /* Stops tracking the remaining connections, which stay open until they time out. */
 void tls_pending_close(struct tls_pending_set *pending);

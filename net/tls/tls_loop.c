@@ -17,8 +17,8 @@
  * rest of the budget, because it may end a hundred calls and all connections of a process close at once. The cluster's
  * own streams are urgent and exempt from the budget.
  *
- * Handshakes cost more than messages, and a burst of them must not make connected clients lose their leases. A turn
- * therefore performs only a few handshake steps, and fewer while streams are queued. */
+ * Handshakes cost more than messages, and a burst of them must not make connected clients lose their leases. Each CHECK
+ * therefore runs only a few handshake steps, after it has served the queue (tls_handshakes.c). */
 #include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
@@ -27,9 +27,6 @@
 
 /* Interval at which a deferred accept is retried. */
 #define ACCEPT_RETRY_MS 5
-/* While streams wait for their input to be processed, one more handshake step is allowed for each BUSY_STEP_MS that the
- * previous loop iteration took. */
-#define BUSY_STEP_MS 4
 
 static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
 /* A hash table that maps each libuv loop to its struct tls_loop. A program may have thousands of loops, one per
@@ -57,7 +54,9 @@ static void serve_marked(struct tls_loop *loop)
         stream->dirty = false;
         tls_stream_service(stream);
     }
-    if (TAILQ_EMPTY(&loop->dirty) && fair_queue_is_empty(&loop->queue))
+    if (tls_handshakes_are_waiting(&loop->handshakes))
+        CHECK(uv_idle_start(&loop->idle, on_idle) == 0);
+    else if (TAILQ_EMPTY(&loop->dirty) && fair_queue_is_empty(&loop->queue))
         CHECK(uv_idle_stop(&loop->idle) == 0);
 }
 
@@ -86,10 +85,7 @@ static void on_check(uv_check_t *check)
     loop->read_ns = 0;
     while (!fair_queue_is_empty(&loop->queue) && loop->read_ns < LIMIT_TURN_NS)
         tls_stream_take_turn(CONTAINER_OF(fair_queue_take(&loop->queue), struct tls_stream, queue_entry));
-    uint64_t earned = 1 + (uv_now(loop->loop) - loop->turn_at) / BUSY_STEP_MS;
-    bool is_busy = !fair_queue_is_empty(&loop->queue) && earned < LIMIT_HANDSHAKE_STEPS;
-    loop->handshake_steps = is_busy ? (unsigned)earned : LIMIT_HANDSHAKE_STEPS;
-    loop->turn_at = uv_now(loop->loop);
+    tls_handshakes_serve(&loop->handshakes, loop->read_ns >= LIMIT_TURN_NS);
     serve_marked(loop);
 }
 
@@ -98,11 +94,11 @@ static struct tls_loop *loop_new(uv_loop_t *uv)
     struct tls_loop *loop = mem_calloc(1, sizeof *loop);
     loop->loop = uv;
     loop->handles = 4;
-    loop->handshake_steps = LIMIT_HANDSHAKE_STEPS;
     loop->accepts = LIMIT_ACCEPTS;
     TAILQ_INIT(&loop->listeners);
     TAILQ_INIT(&loop->dirty);
     fair_queue_init(&loop->queue);
+    tls_handshakes_init(&loop->handshakes);
     /* A record adds at most 22 bytes to its plaintext. The size of a handshake flight is bounded by this side's
      * certificate chain. */
     buf_init(&loop->output, 2 * TLS_WRITE_BYTES + LIMIT_TLS_FILE);

@@ -6,13 +6,14 @@
  *
  * A new connection is never refused. If all slots are in use, it evicts a connection of the network that has the most,
  * so a client that opens thousands of connections evicts only its own. Within that network, the connection with the
- * least progress is evicted: first one that has sent nothing, then one in its handshake, then one with a valid
- * certificate. Ties go to the oldest.
+ * least progress is evicted: first one that has sent nothing or is late (tls_handshakes.c), then one in its handshake,
+ * then one with a valid certificate. Ties go to the oldest.
  *
- * When all clients of a failed node reconnect at once, they must not evict each other. A connection is therefore
- * protected for a grace period, and while its input waits to be processed. New connections wait in the kernel's backlog
- * in the meantime. During a reconnect burst (tls_listener_extend_burst) the grace period is longer. Otherwise evicted
- * clients would keep restarting their handshakes and exhaust the CPUs, and none would complete. */
+ * When all clients of a failed node reconnect at once, they must not evict each other. A connection that is not late is
+ * therefore protected for a grace period, and while its input waits to be processed. New connections wait in the
+ * kernel's backlog in the meantime. The grace period is longer during a reconnect burst (tls_listener_extend_burst),
+ * and for a handshake that had to wait. Otherwise evicted clients would keep restarting their handshakes and exhaust
+ * the CPUs, and none would complete. */
 #include "net/tls/tls_internal.h"
 
 #include "base/minmax.h"
@@ -26,6 +27,8 @@
 /* Maximum time for which a reconnect burst continues after the last client was admitted, as a multiple of the normal
  * grace period. */
 #define BURST_PERIODS_MAX 4u
+/* Maximum additional time for a handshake that had to wait, as a multiple of the normal grace period. */
+#define OVERLOAD_PERIODS_MAX 4u
 
 void tls_pending_init(struct tls_pending_set *pending, const struct tls_settings *settings)
 {
@@ -42,12 +45,12 @@ static bool is_past_grace_period(const struct tls_stream *stream)
     uint64_t now = uv_now(stream->loop->loop), age_ms = now - stream->accepted_at;
     uint32_t grace_ms = stream->pending->grace_ms * (now < stream->pending->burst_until ? BURST_GRACE_FACTOR : 1);
     return stream->held.len == 0 && stream->loop->turn > stream->accepted_turn + 1 &&
-           age_ms >= (stream->has_sent_data ? grace_ms : grace_ms / SILENT_GRACE_DIVISOR);
+           age_ms >= (stream->has_sent_data ? grace_ms + stream->grace_extension_ms : grace_ms / SILENT_GRACE_DIVISOR);
 }
 
 static enum progress get_progress(const struct tls_stream *stream)
 {
-    if (stream->state > TLS_OPEN)
+    if (stream->state > TLS_OPEN || stream->step_kind == TLS_STEP_LATE)
         return PROGRESS_NONE;
     if (!is_past_grace_period(stream))
         return PROGRESS_PROTECTED;
@@ -96,6 +99,17 @@ void tls_pending_set_address(struct tls_stream *stream, const struct sockaddr *a
     stream->pending->by_network[stream->network]--;
     stream->network = peer_network(address) % PEER_NETWORKS;
     stream->pending->by_network[stream->network]++;
+}
+
+/* The time that the server made the client wait does not count against the grace period. It also predicts that the
+ * remaining steps will be slow, so the period grows by that time. */
+void tls_pending_extend_grace(struct tls_stream *stream)
+{
+    if (stream->pending == NULL)
+        return;
+    int64_t waited_ms = (int64_t)(uv_now(stream->loop->loop) - stream->step_queued_at);
+    stream->grace_extension_ms =
+        (uint32_t)(waited_ms + min_i64(waited_ms, OVERLOAD_PERIODS_MAX * stream->pending->grace_ms));
 }
 
 void tls_pending_remove(struct tls_stream *stream)

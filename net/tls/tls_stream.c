@@ -64,6 +64,7 @@ static void close_handles(struct tls_stream *stream)
     CHECK(stream->state != TLS_CLOSED);
     stream->state = TLS_CLOSED;
     tls_pending_remove(stream);
+    tls_handshakes_remove(stream);
     if (stream->dial != NULL)
         tls_dial_cancel(stream);
     if (stream->tcp.loop != NULL)
@@ -367,18 +368,6 @@ static void step_handshake(struct tls_stream *stream)
         become_open(stream);
 }
 
-/* Returns true if the stream may perform a handshake step now. Servers are limited to a few steps per loop iteration,
- * because unauthenticated peers can trigger signatures and must not delay known peers. */
-static bool take_handshake_step(struct tls_stream *stream)
-{
-    if (!SSL_is_server(stream->ssl))
-        return true;
-    if (stream->loop->handshake_steps == 0)
-        return false;
-    stream->loop->handshake_steps--;
-    return true;
-}
-
 /* Consumes the PROXY protocol header, if the listener expects one. Returns true once the client's own data follows. */
 static bool read_proxy_header(struct tls_stream *stream)
 {
@@ -414,15 +403,16 @@ static bool run_cleartext_opening(struct tls_stream *stream)
     return stream->opened && stream->state == TLS_HANDSHAKE; /* Sending the response may have closed the stream. */
 }
 
-/* Passes `input` to OpenSSL. The unconsumed bytes remain in stream->input. */
-static void process_input(struct tls_stream *stream, struct slice input)
+/* Passes `input` to OpenSSL. The unconsumed bytes remain in stream->input. A server's handshake step is only queued
+ * unless `is_step_due` is set, because unauthenticated peers can trigger signatures and must not delay known peers. */
+static void process_input(struct tls_stream *stream, struct slice input, bool is_step_due)
 {
     stream->input = input;
     if (stream->state == TLS_HANDSHAKE && read_proxy_header(stream) && run_cleartext_opening(stream)) {
-        if (take_handshake_step(stream))
+        if (is_step_due || !SSL_is_server(stream->ssl))
             step_handshake(stream);
-        else
-            tls_loop_mark(stream);
+        else if (stream->input.len > 0)
+            tls_handshakes_add(stream);
     }
     if (stream->state == TLS_OPEN)
         read_records(stream);
@@ -432,10 +422,10 @@ static void process_input(struct tls_stream *stream, struct slice input)
         tls_loop_queue(stream);
 }
 
-static void process_held_input(struct tls_stream *stream)
+static void process_held_input(struct tls_stream *stream, bool is_step_due)
 {
     size_t had = stream->held.len;
-    process_input(stream, buf_slice(&stream->held));
+    process_input(stream, buf_slice(&stream->held), is_step_due);
     if (stream->held.len == had) /* Closing the stream may have freed the buffer. */
         buf_consume(&stream->held, had - stream->input.len);
     if (stream->held.len == 0)
@@ -486,7 +476,7 @@ static void on_read(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buffer)
         stream->turn_bytes = 0;
     }
     CHECK(stream->held.len == 0);
-    process_input(stream, slice_of(buffer->base, (size_t)n));
+    process_input(stream, slice_of(buffer->base, (size_t)n), false);
     lapse_result result = buf_append(&stream->held, stream->input.data, stream->input.len);
     CHECK(lapse_is_ok(result)); /* The buffer holds at most one read. */
     stream->input = slice_of(NULL, 0);
@@ -555,11 +545,11 @@ void tls_stream_service(struct tls_stream *stream)
         drain_stream(stream);
         return;
     }
-    if (stream->state != TLS_HANDSHAKE && stream->state != TLS_OPEN)
+    if (stream->state != TLS_OPEN)
         return;
     stream->is_throttled = false;
-    if (stream->held.len > 0 && (stream->state == TLS_HANDSHAKE || !stream->paused))
-        process_held_input(stream);
+    if (stream->held.len > 0 && !stream->paused)
+        process_held_input(stream, false);
     if (stream->state == TLS_OPEN)
         flush_plaintext(stream);
     if (stream->state == TLS_OPEN && stream->above_mark && tls_pending(&stream->stream) < LIMIT_STREAM_LOW_WATER) {
@@ -577,7 +567,13 @@ void tls_stream_take_turn(struct tls_stream *stream)
     if (stream->state != TLS_OPEN || stream->paused)
         return;
     if (stream->held.len > 0)
-        process_held_input(stream);
+        process_held_input(stream, false);
+    set_reading(stream);
+}
+
+void tls_stream_step_handshake(struct tls_stream *stream)
+{
+    process_held_input(stream, true);
     set_reading(stream);
 }
 
@@ -722,6 +718,7 @@ struct tls_stream *tls_stream_new(uv_loop_t *loop, struct tls_identity *identity
     stream->loop = tls_loop_get(loop);
     stream->identity = tls_identity_ref(identity);
     stream->settings = *settings;
+    stream->step_kind = TLS_STEP_NEW;
     buf_init(&stream->held, 2 * TLS_READ_BYTES);
     buf_init(&stream->plain, 2 * settings->send_max);
     tls_stream_attach_ssl(stream, server);
@@ -738,5 +735,5 @@ void tls_stream_start(struct tls_stream *stream)
     tls_stream_set_deadline(stream, stream->settings.handshake_timeout_ms);
     set_reading(stream);
     if (stream->state == TLS_HANDSHAKE && !SSL_is_server(stream->ssl))
-        process_input(stream, slice_of(NULL, 0)); /* Send the ClientHello. */
+        process_input(stream, slice_of(NULL, 0), true); /* Send the ClientHello. */
 }

@@ -4,14 +4,16 @@
 Each attack must be stopped, while a normal user keeps working and the leader stays the same. Each attacker has a
 certificate and a role, as with stolen credentials, or stops before it would need them."""
 
+import contextlib
 import socket
+import ssl
 import struct
 import unittest
 import uuid
 
 import hostile as h
 from hostile import Cluster, NormalUser, Raw, eventually, frame, grpc, messages, principal
-from harness import generated, load_tests, rounds, short_run_has  # noqa: F401
+from harness import WAIT_TIMEOUT_S, generated, load_tests, rounds, short_run_has  # noqa: F401
 
 FLOOD = 20000
 BATCH = 200
@@ -119,6 +121,30 @@ class Floods(unittest.TestCase):
             normal.assert_progress()
         self.assertEqual(normal.terms, normal.terms_after)
         print(f"floods: p99 of normal calls {normal.p99_ms():.1f} ms, longest {1000 * max(normal.times):.1f} ms")
+
+    def test_clients_that_left_during_a_pause_get_no_handshake(self):
+        node = next(node for node in self.cluster.nodes if node is not self.node)
+        hello = ssl.MemoryBIO()
+        with contextlib.suppress(ssl.SSLWantReadError):
+            h.context(self.cluster, "proxy1").wrap_bio(ssl.MemoryBIO(), hello, server_hostname=node.host).do_handshake()
+        hello = hello.read()
+
+        def send_hello():
+            client = self.enterContext(socket.create_connection((node.host, node.client_port), WAIT_TIMEOUT_S))
+            client.sendall(hello)
+            return client
+
+        with NormalUser(self.cluster, self.node) as normal:
+            node.pause()
+            try:
+                departed = [send_hello() for _ in range(300)]
+                for client in departed:
+                    client.shutdown(socket.SHUT_WR)
+            finally:
+                node.resume()
+            self.assertEqual({client.recv(1) for client in departed}, {b""})
+            eventually("the same ClientHello from a waiting client gets a response", lambda: send_hello().recv(1))
+            normal.assert_progress()
 
     def test_slow_and_silent_peers_are_cut_off(self):
         before = h.descriptors(self.node)

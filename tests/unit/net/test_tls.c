@@ -1,5 +1,6 @@
 /* Tests which peers TLS accepts: handshakes, rejections, reloads and files. Uses real sockets and a real event loop. */
 #include <arpa/inet.h>
+#include <fcntl.h>
 
 #include "net/tls/limits.h"
 #include "tests/unit/net/tls_harness.h"
@@ -280,8 +281,7 @@ Test(tls, a_connection_burst_is_accepted_a_few_per_iteration)
         (void)uv_run(&loop, UV_RUN_ONCE);
         most = burst_opened - before > most ? burst_opened - before : most;
     }
-    /* The prepare phase and the poll phase of a libuv iteration may each run LIMIT_HANDSHAKE_STEPS handshake steps. */
-    expect_leq(most, 2 * LIMIT_HANDSHAKE_STEPS);
+    expect_leq(most, LIMIT_HANDSHAKE_STEPS);
     for (size_t i = 0; i < BURST_SIZE; i++)
         stream_close(clients[i].stream, NULL);
     RUN_UNTIL(burst_closed == BURST_SIZE);
@@ -673,4 +673,163 @@ Test(tls, in_a_burst_slow_clients_get_more_time_but_cannot_prolong_it)
     close_both(&client);
     for (int i = 0; i <= PENDING_MAX; i++)
         (void)close(silent[i]);
+}
+
+/* --- handshakes under overload ------------------------------------------------------------------------------------ */
+
+/* A client whose handshake advances only when the test calls SSL_connect. */
+struct hello {
+    int fd;
+    SSL *ssl;
+};
+
+/* Sends a ClientHello from 127.0.0.`host`, without running the server's loop. */
+static struct hello send_hello(uint8_t host)
+{
+    static const unsigned char alpn[] = "\x0c" ALPN;
+    char path[300];
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    (void)snprintf(path, sizeof path, "%s/user.pem", dir);
+    expect_eq(SSL_CTX_use_certificate_chain_file(context, path), 1);
+    (void)snprintf(path, sizeof path, "%s/user.key", dir);
+    expect_eq(SSL_CTX_use_PrivateKey_file(context, path, SSL_FILETYPE_PEM), 1);
+    struct hello hello = {connect_silently(host), SSL_new(context)};
+    SSL_CTX_free(context);
+    expect_eq(fcntl(hello.fd, F_SETFL, O_NONBLOCK), 0);
+    expect(SSL_set_fd(hello.ssl, hello.fd) == 1 && SSL_set_alpn_protos(hello.ssl, alpn, sizeof alpn - 1) == 0);
+    expect_eq(SSL_get_error(hello.ssl, SSL_connect(hello.ssl)), SSL_ERROR_WANT_READ);
+    return hello;
+}
+
+static unsigned count_responses(const struct hello *hellos, size_t n)
+{
+    unsigned responses = 0;
+    char byte;
+    for (size_t i = 0; i < n; i++)
+        responses += recv(hellos[i].fd, &byte, 1, MSG_PEEK) == 1;
+    return responses;
+}
+
+static void close_hellos(struct hello *hellos, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        SSL_free(hellos[i].ssl);
+        (void)close(hellos[i].fd);
+    }
+}
+
+Test(tls, a_client_that_has_left_gets_no_handshake)
+{
+    listen_as("node", NULL);
+    is_burst = true;
+    struct hello hellos[] = {send_hello(1), send_hello(1)};
+    expect_eq(shutdown(hellos[0].fd, SHUT_WR), 0);
+    RUN_UNTIL(burst_closed == 1 && count_responses(&hellos[1], 1) == 1);
+    expect_eq(count_responses(&hellos[0], 1), 0);
+    close_hellos(hellos, ARRAY_LEN(hellos));
+}
+
+Test(tls, the_time_in_the_listen_backlog_counts_against_the_handshake_timeout)
+{
+    options.handshake_timeout_ms = 100;
+    listen_as("node", NULL);
+    struct hello hello = send_hello(1);
+    (void)usleep(150 * 1000);
+    RUN_UNTIL(server.closed);
+    expect_eq(server.why.code, LAPSE_DEADLINE_EXCEEDED);
+    expect_eq(count_responses(&hello, 1), 0);
+    close_hellos(&hello, 1);
+}
+
+/* More handshakes than one loop iteration serves, and fewer than it accepts. */
+#define AHEAD (LIMIT_HANDSHAKE_STEPS + 4)
+_Static_assert(AHEAD < LIMIT_ACCEPTS, "one iteration must accept all clients");
+
+/* Expects that the last client gets its response before the last of the clients that connected earlier. */
+static void expect_last_to_overtake(struct hello hellos[AHEAD + 1])
+{
+    RUN_UNTIL(count_responses(&hellos[AHEAD], 1) == 1);
+    expect_lt(count_responses(hellos, AHEAD), AHEAD);
+}
+
+Test(tls, G8_the_handshakes_of_one_address_do_not_delay_another_address)
+{
+    struct hello hellos[AHEAD + 1];
+    options.pending_max = 2 * AHEAD;
+    listen_as("node", NULL);
+    is_burst = true;
+    for (size_t i = 0; i <= AHEAD; i++)
+        hellos[i] = send_hello(i < AHEAD ? 2 : 3);
+    expect_last_to_overtake(hellos);
+    RUN_UNTIL(count_responses(hellos, AHEAD) == AHEAD);
+    close_hellos(hellos, ARRAY_LEN(hellos));
+}
+
+Test(tls, a_new_handshake_precedes_those_that_will_soon_time_out)
+{
+    struct hello hellos[AHEAD + 1];
+    struct tls_stream *newest = NULL, *stream;
+    options.pending_max = 2 * AHEAD;
+    options.handshake_timeout_ms = 1000;
+    listen_as("node", NULL);
+    is_burst = true;
+    for (size_t i = 0; i < AHEAD; i++)
+        hellos[i] = send_hello(1);
+    (void)usleep(550 * 1000);
+    hellos[AHEAD] = send_hello(1);
+    RUN_UNTIL(accepted == AHEAD + 1);
+    /* Keep the last handshake from becoming late on a busy machine. */
+    TAILQ_FOREACH (stream, &listener->pending.all, pending_entry)
+        newest = stream;
+    newest->settings.handshake_timeout_ms = 1000 * TEST_TIMEOUT_S;
+    tls_stream_set_deadline(newest, 0);
+    expect_last_to_overtake(hellos);
+    close_hellos(hellos, ARRAY_LEN(hellos));
+}
+
+Test(tls, a_started_handshake_completes_before_new_ones_start)
+{
+    struct hello hellos[5 * LIMIT_HANDSHAKE_STEPS];
+    listen_as("node", NULL);
+    is_burst = true;
+    struct hello started = send_hello(1);
+    RUN_UNTIL(count_responses(&started, 1) == 1);
+    for (size_t i = 0; i < ARRAY_LEN(hellos); i++)
+        hellos[i] = send_hello(1);
+    RUN_UNTIL(accepted == 1 + ARRAY_LEN(hellos));
+    const unsigned before = count_responses(hellos, ARRAY_LEN(hellos));
+    expect_eq(SSL_connect(started.ssl), 1);
+    RUN_UNTIL(burst_opened == 1);
+    expect_lt(count_responses(hellos, ARRAY_LEN(hellos)), before + LIMIT_HANDSHAKE_STEPS);
+    close_hellos(&started, 1);
+    close_hellos(hellos, ARRAY_LEN(hellos));
+}
+
+#define STEP_DELAY_MS 300
+
+/* Stops the loop between reading a ClientHello and responding to it. libuv runs the newest check handle first. */
+static void delay_queued_step(uv_check_t *check)
+{
+    if (!tls_handshakes_are_waiting(&listener->loop->handshakes))
+        return;
+    (void)usleep(STEP_DELAY_MS * 1000);
+    uv_update_time(&loop);
+    uv_close((uv_handle_t *)check, NULL);
+}
+
+Test(tls, a_handshake_that_had_to_wait_is_not_evicted_right_after_its_response)
+{
+    static uv_check_t check;
+    options.pending_max = 1;
+    options.pending_grace_ms = STEP_DELAY_MS / 3;
+    listen_as("node", NULL);
+    is_burst = true;
+    expect(uv_check_init(&loop, &check) == 0 && uv_check_start(&check, delay_queued_step) == 0);
+    struct hello hello = send_hello(1);
+    const uint64_t began = uv_now(&loop);
+    RUN_UNTIL(count_responses(&hello, 1) == 1);
+    int next = come_silently(1);
+    expect_geq(uv_now(&loop) - began, 2 * STEP_DELAY_MS);
+    (void)close(next);
+    close_hellos(&hello, 1);
 }

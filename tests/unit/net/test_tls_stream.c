@@ -296,21 +296,23 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
     RUN_UNTIL(client.opened && server.opened);
     server.busy_ns = LIMIT_TURN_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
-    /* The loop's budget of handshake steps grows with time, and nothing consumes it yet. A long iteration refills the
-     * whole budget, so the test skips it. */
     const struct tls_stream *served = (const struct tls_stream *)server.stream;
-    for (unsigned shown = 0; shown < 3 && server.received < sizeof block / 4;) {
-        uint64_t started_ms = served->loop->turn_at;
-        (void)uv_run(&loop, UV_RUN_ONCE);
-        uint64_t earned = 1 + (served->loop->turn_at - started_ms) / 4;
-        if (served->queue_entry.is_queued && earned < LIMIT_HANDSHAKE_STEPS) {
-            expect_eq(served->loop->handshake_steps, earned);
-            shown++;
-        }
-    }
+    struct tls_handshakes *handshakes = &served->loop->handshakes;
+    RUN_UNTIL(served->queue_entry.is_queued);
     is_burst = true;
     for (size_t i = 0; i < BURST_SIZE; i++)
         connect_as("user", NULL, &clients[i]);
+    RUN_UNTIL(tls_handshakes_are_waiting(handshakes));
+    /* After an expensive step, only CPU time for established streams earns further steps. A stopped thread does not. */
+    const unsigned opened = burst_opened;
+    handshakes->credit_ns = -1000 * (int64_t)LIMIT_TURN_NS;
+    for (int i = 0; i < 4 && served->loop->read_ns >= LIMIT_TURN_NS; i++) {
+        (void)usleep(100 * 1000);
+        (void)uv_run(&loop, UV_RUN_ONCE);
+        if (served->loop->read_ns >= LIMIT_TURN_NS)
+            expect(handshakes->credit_ns < -900 * (int64_t)LIMIT_TURN_NS && burst_opened == opened);
+    }
+    handshakes->credit_ns = 0;
     RUN_UNTIL(burst_opened == BURST_SIZE);
     expect_lt(server.received, sizeof block, "the burst did not wait for the end of the block");
     server.busy_ns = 0;
