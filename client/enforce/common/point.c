@@ -9,7 +9,7 @@
 #include "base/liveness.h"
 #include "base/log_queue.h"
 #include "base/notify.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_thread.h"
 #include "net/resolver.h"
 
 /* Buffer limit for the names of all settings and databases. */
@@ -163,7 +163,7 @@ static void load_dns_cache(const char *directory)
 static void record_progress(struct point *point)
 {
     liveness_record("main", clock_boot_ms());
-    client_thread_schedule(point->guard->client->thread, &point->guard_progress);
+    guard_schedule_turn(point->guard, &point->guard_progress);
 }
 
 static void on_timer(uv_timer_t *timer)

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/limits.h"
 #include "net/tls/tls.h"
 #include "proto/grant/identifiers.h"
@@ -38,6 +39,11 @@ _Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD,
 void guard_wake(struct lapse_guard *guard)
 {
     (void)client_post(guard->client, &guard->wake_task);
+}
+
+void guard_schedule_turn(struct lapse_guard *guard, struct client_turn *turn)
+{
+    client_thread_schedule(guard->client->thread, turn);
 }
 
 void guard_set_message(struct lapse_guard *guard, const char *message)

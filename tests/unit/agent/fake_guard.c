@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "client/lib/guard/deferred_sessions.h"
+#include "client/lib/guard/guard_thread.h"
 
 struct lapse_guard *fake_guard_next;
 
@@ -224,4 +225,10 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
                                           .endpoint = "",
                                           .revision = guard->revision,
                                           .grants = guard->n_grants};
+}
+
+void guard_schedule_turn(struct lapse_guard *guard, struct client_turn *turn)
+{
+    (void)guard;
+    turn->run(turn);
 }
