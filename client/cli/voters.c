@@ -14,11 +14,14 @@
 /* Nodes report their log indexes to each other once a second, so a round of a healthy cluster takes up to that long. */
 #define ROUND_MS 3000
 #define NODE_TIMEOUT_MS 2000u
+/* Nodes that support this feature level report their health to each other. */
+#define HEALTH_LEVEL 2u
 
 /* The voters that the responding node is connected to, including itself. */
 struct voters {
     struct voter {
         uint64_t id, log_index;
+        bool needs_query; /* Only the node itself can report its index reliably. */
     } list[LIMIT_PEERS];
     uint32_t n;
 };
@@ -47,15 +50,15 @@ static void query_log_index(const struct cli *cli, const char *endpoint, const s
         lapse_is_ok(lapse_cluster_status(client, NULL, NODE_TIMEOUT_MS, &status, NULL))) {
         const bool is_same_cluster = strcmp(status.cluster, cluster->cluster) == 0 && status.epoch == cluster->epoch;
         for (struct voter *voter = voters->list; voter < voters->list + voters->n; voter++)
-            if (is_same_cluster && voter->id == status.node_id)
+            if (is_same_cluster && voter->needs_query && voter->id == status.node_id)
                 voter->log_index = status.applied_index;
         lapse_cluster_status_free(&status);
     }
     lapse_client_free(client);
 }
 
-/* Queries each node for its own index. This is needed if the responding node runs 0.5.0, which reports no indexes of
- * other nodes. */
+/* Queries each node for its own index. A node of 0.5.0 reports no indexes of other nodes, and the index that it reports
+ * to them omits an installed snapshot until the next write. */
 static void query_each_node(struct cli *cli, const struct lapse_cluster_status *cluster, struct voters *voters)
 {
     struct membership membership;
@@ -73,20 +76,23 @@ static void query_each_node(struct cli *cli, const struct lapse_cluster_status *
 static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_status *status, int64_t wanted,
                                 struct voters *voters, struct lapse_error *error)
 {
+    bool needs_queries = false;
     voters->n = 0;
     for (const struct lapse_node_status *node = status->nodes; node < status->nodes + status->n_nodes; node++) {
         if (strcmp(node->role, "voter") != 0 || strcmp(node->link, "unreachable") == 0 || voters->n == LIMIT_PEERS)
             continue;
         if (strcmp(node->condition, "unresponsive") == 0 || strcmp(node->condition, "disk_stalled") == 0)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", node->problem);
-        voters->list[voters->n++] = (struct voter){node->id, node->log_index};
+        const bool needs_query = status->verdict[0] == '\0' || node->level < HEALTH_LEVEL;
+        voters->list[voters->n++] = (struct voter){node->id, node->log_index, needs_query};
+        needs_queries |= needs_query;
     }
     if (voters->n != wanted)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the number of connected voters is %u, not %" PRId64, voters->n,
                           wanted);
     if (status->leader_id == 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the voters are connected, but the responding node has no leader");
-    if (status->verdict[0] == '\0')
+    if (needs_queries)
         query_each_node(cli, status, voters);
     for (const struct voter *voter = voters->list; voter < voters->list + voters->n; voter++)
         if (voter->log_index == 0)
