@@ -168,10 +168,19 @@ static bool has_invalid_token(void *arg, const struct lapse_guard_session *sessi
     return entry == NULL || entry->deadline_ms < atomic_load(&session->until_ms);
 }
 
-static bool is_locked(void *arg, const struct lapse_guard_session *session)
+static bool is_locked(void *set, const struct lapse_guard_session *session)
 {
-    const struct lapse_guard *guard = arg;
-    return guard_lock_set_denies(guard->lock_set, &session->query);
+    return guard_lock_set_denies(set, &session->query);
+}
+
+/* Terminates the sessions that `set` denies. `set` may be NULL. The caller holds the mutex. */
+static void terminate_locked(struct lapse_guard *guard, struct guard_lock_set *set, uint64_t revision, uint64_t barrier,
+                             const char *reason)
+{
+    const struct session_end end = {.reason = "LOCKED", .detail = reason, .revision = revision, .barrier = barrier};
+    const struct session_time now = guard_session_time(guard);
+    if (set != NULL)
+        guard_sessions_end_matching(&guard->sessions, is_locked, set, &end, &now);
 }
 
 /* Rebuilds the lock set, and terminates the sessions that it denies. The caller holds the mutex under which sessions
@@ -179,12 +188,9 @@ static bool is_locked(void *arg, const struct lapse_guard_session *session)
 static struct guard_lock_set *apply_locks(struct lapse_guard *guard, uint64_t revision, uint64_t barrier,
                                           const char *reason)
 {
-    const struct session_end end = {.reason = "LOCKED", .detail = reason, .revision = revision, .barrier = barrier};
-    const struct session_time now = guard_session_time(guard);
     struct guard_lock_set *old = guard->lock_set;
     guard->lock_set = guard_locks_set(guard->locks);
-    if (guard->lock_set != NULL)
-        guard_sessions_end_matching(&guard->sessions, is_locked, guard, &end, &now);
+    terminate_locked(guard, guard->lock_set, revision, barrier, reason);
     return old;
 }
 
@@ -201,6 +207,15 @@ void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *ev
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
     drop_locks(guard, old);
+}
+
+void guard_enforce_staged_locks(struct lapse_guard *guard, const struct lapse_event *event)
+{
+    struct guard_lock_set *set = guard_locks_set(guard->staging_locks);
+    pthread_mutex_lock(&guard->lock);
+    terminate_locked(guard, set, event->revision, event->barrier_id, event->lock.reason);
+    pthread_mutex_unlock(&guard->lock);
+    guard_lock_set_free(set);
 }
 
 static void report_removed_grant(void *arg, struct grant_id id)

@@ -321,6 +321,9 @@ void guard_drop_reported_cache(struct lapse_guard *guard, struct guard_cache *re
 /* Publishes `locks` after `event` has changed them, and terminates the sessions that they deny with the lock's
  * reason. */
 void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event);
+/* Terminates the sessions that `staging_locks` deny after `event` has added a lock. The lock may be lifted again before
+ * the snapshot is complete. */
+void guard_enforce_staged_locks(struct lapse_guard *guard, const struct lapse_event *event);
 /* Parses a SignedHead. Returns false if it is malformed. */
 bool guard_head_read(struct slice bytes, struct guard_head *head);
 /* Empties the cache and starts a new instance, unless `fenced` is true. All checks are denied from now on. */

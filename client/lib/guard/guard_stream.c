@@ -146,6 +146,8 @@ static void handle_lock_event(struct lapse_guard *guard, struct guard_locks *loc
     }
     if (locks == guard->locks)
         guard_publish_locks(guard, event);
+    else if (event->type == LAPSE_EVENT_LOCKED)
+        guard_enforce_staged_locks(guard, event);
 }
 
 static bool has_id(void *arg, const struct lapse_guard_session *session)

@@ -337,6 +337,31 @@ Test(guard, G5_applies_the_events_within_a_snapshot_to_that_snapshot)
     end(&f);
 }
 
+Test(guard, G5_a_lock_within_a_snapshot_terminates_sessions_even_if_it_is_lifted)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    prepare(&f);
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .resource = "db/test/a"});
+    f.options.lease_ms = f.edge->ttl_ms = 60000;
+    open_guard(&f);
+    ready(&f);
+    struct lapse_guard_session *bystander = begin_session(&f, "db/prod/orders", "read", &decision);
+    struct lapse_guard_session *session = begin_session(&f, "db/test/a", "read", &decision);
+    SET(f.edge, holds_snapshots, true);
+    fake_edge_end(f.edge, GUARD_END_LEASE_EXPIRED, LAPSE_ABORTED);
+    WAIT_UNTIL(status_of(&f).registrations == 2);
+    fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/*");
+    fake_edge_unlock(f.edge, "db/test/*");
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 3, .state = GRANT_ACTIVE});
+    WAIT_FOR(&f.seen, f.seen.n_grants == 5);
+    expect_not(lapse_guard_session_is_valid(session));
+    expect(lapse_guard_session_is_valid(bystander));
+    lapse_guard_session_close(session, NULL);
+    lapse_guard_session_close(bystander, NULL);
+    end(&f);
+}
+
 Test(guard, another_epoch_begins_with_a_snapshot)
 {
     struct fixture f;
