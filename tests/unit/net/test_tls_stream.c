@@ -304,13 +304,14 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
         connect_as("user", NULL, &clients[i]);
     RUN_UNTIL(tls_handshakes_are_waiting(handshakes));
     /* After an expensive step, only CPU time for established streams earns further steps. A stopped thread does not. */
-    const unsigned opened = burst_opened;
-    handshakes->credit_ns = -1000 * (int64_t)LIMIT_TURN_NS;
-    for (int i = 0; i < 4 && served->loop->read_ns >= LIMIT_TURN_NS; i++) {
-        (void)usleep(100 * 1000);
+    for (bool is_busy = false; !is_busy && tls_handshakes_are_waiting(handshakes);) {
+        const unsigned opened = burst_opened;
+        handshakes->credit_ns = -1000 * (int64_t)LIMIT_TURN_NS;
+        (void)usleep(300 * 1000);
         (void)uv_run(&loop, UV_RUN_ONCE);
-        if (served->loop->read_ns >= LIMIT_TURN_NS)
-            expect(handshakes->credit_ns < -900 * (int64_t)LIMIT_TURN_NS && burst_opened == opened);
+        is_busy = served->loop->read_ns >= LIMIT_TURN_NS;
+        if (is_busy)
+            expect(handshakes->credit_ns < -910 * (int64_t)LIMIT_TURN_NS && burst_opened == opened);
     }
     handshakes->credit_ns = 0;
     RUN_UNTIL(burst_opened == BURST_SIZE);
