@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "raft/peers/message.h"
 #include "tests/next/next.h"
 #include "tests/sim/attacker.h"
 #include "tests/sim/network.h"
@@ -179,6 +180,10 @@ static void process_input(struct sim_node *node, struct input *input)
     } else if (spec->job != NULL) {
         sim_trace(node->sim, node->id, "stored", spec->job->type, spec->job->index, spec->job->result.code);
         (void)log_position_advance(&node->position, spec->job);
+        if (spec->job->type == STORAGE_VOTE && lapse_is_ok(spec->job->result)) {
+            node->vote_term = spec->job->term;
+            node->voted_for = spec->job->voted_for;
+        }
         replica_storage_done(node->replica, spec->job);
     } else {
         spec->call(node, spec->arg, spec->tag);
@@ -324,6 +329,15 @@ static void on_send(void *arg, uint64_t to, struct slice frame)
     if (node->fatal) {
         sim_fail(node->sim, "G1", "node %llu sends a frame after it has stopped", (unsigned long long)node->id);
     }
+    /* A crash rarely exposes a vote that was used before it was durable, so check the rule itself. */
+    struct message message;
+    CHECK(lapse_is_ok(frame_decode(frame, &message, NULL)));
+    const bool grants_vote = message.type == MESSAGE_VOTE && message.vote.granted && !message.vote.pre_vote;
+    if ((grants_vote || message.envelope.leading) && node->vote_term <= message.envelope.term &&
+        (node->vote_term < message.envelope.term || node->voted_for != (grants_vote ? to : node->id))) {
+        sim_fail(node->sim, "G2", "node %llu relies on its vote in term %llu before that vote is durable",
+                 (unsigned long long)node->id, (unsigned long long)message.envelope.term);
+    }
     CHECK(to >= 1);
     if (to <= node->sim->n_nodes && to != node->id) {
         network_send(node->sim->network, node->place, (uint32_t)(to - 1), frame);
@@ -433,6 +447,7 @@ static void process_new(struct sim_node *node)
                                       .clock = node->has_clock ? &node->clock : NULL};
     node->replica = replica_new(&options, &replica_io, &replica_observer, node);
     node->incarnation++;
+    node->vote_term = 0;
     node->up = true;
     node->fatal = false;
     node->paused = false;

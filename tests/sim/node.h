@@ -56,7 +56,8 @@ struct sim_node {
 
     /* State of the process, which is lost when it exits. */
     uint64_t incarnation;
-    struct chain_head head; /* Head of the audit chain after the node's latest event. */
+    uint64_t vote_term, voted_for; /* The latest vote that was reported as durable. */
+    struct chain_head head;        /* Head of the audit chain after the node's latest event. */
     bool up, paused, fatal;
     bool ending; /* Set during replica_free; clients treat any result as a lost connection. */
     struct log *log;
