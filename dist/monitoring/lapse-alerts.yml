@@ -257,7 +257,7 @@ groups:
           runbook: docs/operations/alerts.md#lapsediskslow
 
       - alert: LapseDiskFillingUp
-        expr: lapse_disk_full_in_seconds < 7 * 86400
+        expr: lapse_disk_full_in_seconds < 604800
         for: 30m
         labels: {severity: warning}
         annotations:
