@@ -44,6 +44,7 @@
 #define CONDITION_FEATURES(X)                                                                                          \
     X(WITH_SUSTAINED_LOAD, "sustained-load", 0)                                                                        \
     X(WITH_DISTANT_POINTS, "distant-points", 0)                                                                        \
+    X(WITH_DISTANT_NODES, "distant-nodes", 0)                                                                          \
     X(WITH_LARGE_BATCH, "large-batch", 0)                                                                              \
     X(WITH_SLOW_SYNCS, "slow-syncs", 0)                                                                                \
     X(WITH_INTERRUPTION, "interruption", 0)                                                                            \

@@ -45,6 +45,7 @@ system_tests = {
   'sim of G11 with large snapshots under load': ['--seeds', '1', '--with', 'large-batch,sustained-load,distant-points'],
   'sim of G11 with a lost node': ['--seeds', '4', '--with', 'sustained-load,lost-node'],
   'sim of G11 with slow syncs': ['--seeds', '4', '--with', 'sustained-load,slow-syncs,lost-node'],
+  'sim of G11 with slow syncs and distant nodes': ['--seeds', '8', '--with', 'slow-syncs,lost-node,distant-nodes'],
   'sim of G11 with a slow catch-up': ['--first', '2', '--seeds', '3', '--with', 'sustained-load,slow-catch-up'],
   'sim of G11 with an interruption': ['--seeds', '6', '--with', 'interruption'],
   'sim of G11 with an interruption and distant points': ['--seeds', '6', '--with', 'interruption,distant-points'],

@@ -217,6 +217,8 @@ void scenario_run(void)
         network_set_distance(sim_between(140 * MILLISECOND, 220 * MILLISECOND));
     else if (feature_is_enabled(WITH_REGIONS))
         network_set_distance(sim_spread(MILLISECOND, 60 * MILLISECOND));
+    else if (feature_is_enabled(WITH_DISTANT_NODES))
+        network_set_distance(50 * MILLISECOND); /* The operating envelope allows a round trip of 100 ms. */
     host_set_drift(feature_is_enabled(WITH_CLOCK_DRIFT) ? 9000 : 50); /* Lapse assumes a clock drift of at most 1 %. */
     network_set_segment_size(sim_chance(50) ? 1400 : sim_spread(1400, 65536));
     sim_set_preemption(feature_is_enabled(WITH_PREEMPTION) ? (uint32_t)sim_spread(100, 5000) : 0);
