@@ -315,6 +315,20 @@ Test(entry, a_batch_is_bounded_in_commands_and_bytes)
     blob_unref(payload);
 }
 
+Test(entry, the_largest_batch_of_release_0_5_is_accepted)
+{
+    static uint8_t command[2048];
+    struct buf bytes;
+    struct entry_batch batch;
+    buf_init(&bytes, 2 << 20);
+    struct wire_writer wire = wire_writer(&bytes);
+    entry_batch_write(&wire, &(struct entry_batch){.time_ms = 1});
+    while (bytes.len < 1 << 20)
+        entry_item_put(&wire, DISK_ENTRY_ITEMS, &(struct entry_item){1, 1, slice_of(command, sizeof command)});
+    expect(lapse_is_ok(entry_open(buf_slice(&bytes), &batch, NULL)));
+    buf_free(&bytes);
+}
+
 Test(entry, damage_and_newer_versions_are_data_loss)
 {
     struct entry_writer writer;
