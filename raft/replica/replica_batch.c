@@ -22,8 +22,10 @@
 #include "proto/command/levels.h"
 #include "store/operations/command_validate.h"
 
-/* Maximum number of commands that end access in one entry. The rest of the entry is left for other commands. */
-#define ENDS_PER_ENTRY (LIMIT_ENTRY_COMMANDS / 4 * 3)
+/* Percentage of an entry's commands and bytes that commands that end access may use. The rest of the entry is left for
+ * other commands. */
+#define ENDS_PERCENT 75u
+_Static_assert(LIMIT_ENTRY_BYTES / 100 * (100 - ENDS_PERCENT) > LIMIT_COMMAND_BYTES, "the rest must hold any command");
 
 /* --- Commands from other nodes ------------------------------------------------------------------------------------ */
 
@@ -177,20 +179,29 @@ void replica_batch_add_own(struct entry_writer *writer, const struct command *co
     buf_free(&bytes);
 }
 
+/* Adds a command, unless the entry would then exceed the share that the queue `lane` may use. */
+static bool add_within_share(struct entry_writer *writer, enum lane lane, struct entry_item item)
+{
+    const uint32_t percent = lane == LANE_ENDS ? ENDS_PERCENT : 100;
+    return writer->n < LIMIT_ENTRY_COMMANDS * percent / 100 &&
+           writer->bytes.len + item.command.len <= LIMIT_ENTRY_BYTES * percent / 100 && entry_add(writer, item);
+}
+
 /* Adds commands from the queue `lane` to the entry in order of arrival, first forwarded ones and then local ones. */
-static void fill_from_lane(struct replica *replica, enum lane lane, uint32_t max, struct entry_writer *writer)
+static void fill_from_lane(struct replica *replica, enum lane lane, struct entry_writer *writer)
 {
     struct forwarded_list *list = &replica->batch.lanes[lane];
     struct replica_write *write;
-    while (list->first != NULL && writer->n < max) {
-        const struct forwarded *item = list->first;
-        if (!entry_add(writer, (struct entry_item){item->node, item->sequence, slice_of(item->bytes, item->len)}))
+    while (list->first != NULL) {
+        const struct forwarded *first = list->first;
+        struct entry_item item = {first->node, first->sequence, slice_of(first->bytes, first->len)};
+        if (!add_within_share(writer, lane, item))
             return;
         pop_forwarded(list);
     }
-    while ((write = replica->writes.lists[WRITE_UNSENT + lane].first) != NULL && writer->n < max) {
+    while ((write = replica->writes.lists[WRITE_UNSENT + lane].first) != NULL) {
         struct entry_item item = {replica->options.node_id, write->sequence, buf_slice(&write->command)};
-        if (!entry_add(writer, item))
+        if (!add_within_share(writer, lane, item))
             return;
         replica_write_sent(replica, write);
     }
@@ -202,9 +213,9 @@ static uint32_t build_command_entry(struct replica *replica, int64_t time_ms, st
     int64_t now_us = replica->now.boot_us;
     entry_begin(&writer, time_ms);
     if (lane_due_us(replica, LANE_ENDS) <= now_us)
-        fill_from_lane(replica, LANE_ENDS, ENDS_PER_ENTRY, &writer);
+        fill_from_lane(replica, LANE_ENDS, &writer);
     if (lane_due_us(replica, LANE_OTHERS) <= now_us)
-        fill_from_lane(replica, LANE_OTHERS, LIMIT_ENTRY_COMMANDS, &writer);
+        fill_from_lane(replica, LANE_OTHERS, &writer);
     if (writer.n == 0) {
         entry_abort(&writer);
         return 0;

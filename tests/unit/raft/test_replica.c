@@ -495,6 +495,30 @@ Test(replica, a_flood_of_revocations_leaves_slots_for_other_writes)
     fixture_free(fixture);
 }
 
+Test(replica, a_flood_of_large_revocations_leaves_space_for_other_writes)
+{
+    static struct fixture_write burst[BURST_SIZE];
+    struct fixture *fixture = three();
+    struct fixture_node *leader = fixture_leader(fixture);
+    struct fixture_write other;
+    char text[LIMIT_JUSTIFICATION];
+    memset(text, 'x', sizeof text);
+    const struct command revoke = {.type = COMMAND_REVOKE,
+                                   .principal = slice_str("user:operator"),
+                                   .revoke = {.grant.bytes = {1}, .reason = slice_of(text, LIMIT_REASON)}};
+    struct command request = a_request("user:dev1", 0);
+    request.request.terms.justification = slice_of(text, sizeof text);
+    fixture_fill(leader, 1, 1);
+    for (uint32_t k = 0; k < BURST_SIZE; k++)
+        fixture_command(leader, &burst[k], &revoke, 5000);
+    fixture_command(leader, &other, &request, 5000);
+    fixture_run(fixture, 100);
+    expect_eq(other.done, 1);
+    expect_eq(other.applied, burst[0].applied);
+    expect_lt(other.applied, burst[BURST_SIZE - 1].applied);
+    fixture_free(fixture);
+}
+
 Test(replica, a_cancelled_write_is_not_called_back)
 {
     struct fixture *fixture = three();
