@@ -1,3 +1,4 @@
+#include <openssl/pem.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -443,6 +444,37 @@ Test(agent_map, the_client_certificate_identifies_the_subject)
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
     request.certificate = slice_of(NULL, 0);
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
+}
+
+Test(agent_map, a_certificate_with_an_unsupported_key_type_is_rejected)
+{
+    static char pem[PEM_SIZE], escaped[3 * PEM_SIZE];
+    static const uint8_t ec_key_oid[] = {0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01};
+    uint8_t *der = NULL;
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+    X509 *certificate = X509_new();
+    expect(X509_gmtime_adj(X509_getm_notBefore(certificate), 0) != NULL &&
+           X509_gmtime_adj(X509_getm_notAfter(certificate), 60) != NULL && X509_set_pubkey(certificate, key) == 1 &&
+           X509_sign(certificate, key, EVP_sha256()) > 0);
+    const int len = i2d_X509(certificate, &der);
+    uint8_t *oid = memmem(der, (size_t)len, ec_key_oid, sizeof ec_key_oid);
+    expect_not_null(oid);
+    add_map("all", "/*", "web/x");
+    set_setting("all", "subject", "${client.certificate.spiffe-id}");
+    ask_for("/x");
+    /* The first certificate is valid but has no subject. The others have an unknown algorithm. */
+    for (int i = 0; i < 3; i++) {
+        BIO *bio = BIO_new(BIO_s_mem());
+        oid[sizeof ec_key_oid - 1] = i == 0 ? 0x01 : 0x7f;
+        expect(PEM_write_bio(bio, PEM_STRING_X509, "", der, len) > 0 && BIO_read(bio, pem, sizeof pem - 1) > 0);
+        BIO_free(bio);
+        escape_certificate(pem, escaped);
+        request.certificate = slice_str(escaped);
+        expect_eq(agent_maps_apply(&maps, &request, &question, detail), i == 0 ? AGENT_NO_SUBJECT : AGENT_BAD_REQUEST);
+    }
+    OPENSSL_free(der);
+    X509_free(certificate);
+    EVP_PKEY_free(key);
 }
 
 Test(agent_map, a_cached_certificate_is_never_mistaken_for_another)
