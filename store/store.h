@@ -318,6 +318,8 @@ bool store_account_of(const struct store *store, struct slice person, struct acc
 /* Reads the account with which `login` was created. Returns false if that account belongs to no person in this cluster.
  * The slices are valid until the next apply. */
 bool store_account_by(const struct store *store, const struct login *login, struct account *account);
+/* Returns the login's subject in this cluster. A person's account takes precedence over the name from the issuer. */
+struct slice store_login_subject(const struct store *store, const struct login *login);
 /* Returns the number of accounts that a SCIM client has disabled, but which keep access because they belong to the last
  * operator. */
 uint32_t store_operators_spared(const struct store *store);

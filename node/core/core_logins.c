@@ -137,19 +137,12 @@ static bool choose_groups(const struct core_call *call, struct login *login)
     return n_named <= LIMIT_LOGIN_GROUPS;
 }
 
-/* Returns the login's subject in this cluster. A person's account takes precedence over the name from the issuer. */
-static struct slice subject_of(const struct store *store, const struct login *login)
-{
-    struct account account;
-    return login->token.len == 0 && store_account_by(store, login, &account) ? account.person : login->subject;
-}
-
 /* Selects the groups for a renewal: the login keeps its current groups, except for those that the person has left. */
 static bool keep_groups(const struct core_call *call, struct login *login)
 {
     struct login living;
     uint32_t n;
-    if (!store_login(core_call_store(call), subject_of(core_call_store(call), login), login->key, &living))
+    if (!store_login(core_call_store(call), store_login_subject(core_call_store(call), login), login->key, &living))
         return false;
     struct slice *groups = groups_of(call->groups, &n);
     login->n_groups = 0;
@@ -230,7 +223,7 @@ void core_login_answer(struct core_call *call)
         return;
     }
     CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
-    struct slice subject = subject_of(core_call_store(call), &login);
+    struct slice subject = store_login_subject(core_call_store(call), &login);
     answer_with(call, store_object(core_call_store(call), OBJECT_LOGIN, login_name(subject, login.key, name)));
 }
 

@@ -49,7 +49,8 @@ static bool is_essential_login(const struct store *store, struct slice bytes)
     struct login login;
     if (!lapse_is_ok(login_decode(bytes, false, &login, NULL)))
         return false;
-    uint32_t roles = store_roles_bound(store, login.subject) | store_roles_of(store, login.subject);
+    const struct slice subject = store_login_subject(store, &login);
+    uint32_t roles = store_roles_bound(store, subject) | store_roles_of(store, subject);
     for (uint32_t i = 0; i < login.n_groups; i++)
         roles |= store_roles_bound(store, login.groups[i]);
     return (roles & (ROLE_OPERATOR | ROLE_ENFORCER)) != 0;
@@ -61,7 +62,7 @@ static bool changes_groups(const struct store *store, struct slice bytes)
 {
     struct login login, stored;
     if (!lapse_is_ok(login_decode(bytes, false, &login, NULL)) ||
-        !store_login(store, login.subject, login.key, &stored))
+        !store_login(store, store_login_subject(store, &login), login.key, &stored))
         return false;
     if (login.n_groups != stored.n_groups)
         return true;

@@ -98,3 +98,9 @@ bool store_account_by(const struct store *store, const struct login *login, stru
     *account = accounts_read(object);
     return is_known_by_sub(account);
 }
+
+struct slice store_login_subject(const struct store *store, const struct login *login)
+{
+    struct account account;
+    return login->token.len == 0 && store_account_by(store, login, &account) ? account.person : login->subject;
+}

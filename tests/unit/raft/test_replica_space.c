@@ -1,6 +1,7 @@
 /* Tests full disks: which node leads, and whether writes that grant new access are accepted. */
 #include <stdio.h>
 
+#include "proto/policy/issuer.h"
 #include "proto/policy/login.h"
 #include "proto/policy/policy.h"
 #include "raft/replica/replica_internal.h"
@@ -146,21 +147,31 @@ static bool may_apply_policy(const struct fixture_node *leader, bool revoke_disa
     return may;
 }
 
-static bool may_log_in(const struct fixture_node *leader, const char *subject)
+/* Returns a command in which the issuer claims the name `subject` for its account `id`. `group` may be empty. The
+ * command is valid until the next call. */
+static struct command login_command(enum command_type type, const char *id, const char *subject, const char *group)
 {
-    static const uint8_t key[LOGIN_KEY_BYTES] = {1};
+    static uint8_t encoded[256];
+    uint8_t key[LOGIN_KEY_BYTES] = {(uint8_t)id[0]};
     const struct login login = {.key = slice_of(key, sizeof key),
                                 .subject = slice_str(subject),
                                 .issuer = slice_str("company"),
-                                .issuer_subject = slice_str("1234"),
+                                .issuer_subject = slice_str(id),
+                                .groups = {slice_str(group)},
+                                .n_groups = group[0] != '\0',
                                 .until_ms = -60000};
+    struct command command = {.type = type};
     struct buf bytes;
-    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    buf_init(&bytes, sizeof encoded);
     expect(lapse_is_ok(login_encode(&login, &bytes)));
-    const bool may =
-        may_use_reserve(leader, (struct command){.type = COMMAND_LOG_IN, .log_in.login = buf_slice(&bytes)});
+    command_set_object(&command, slice_of(memcpy(encoded, bytes.data, bytes.len), bytes.len));
     buf_free(&bytes);
-    return may;
+    return command;
+}
+
+static bool may_log_in(const struct fixture_node *leader, const char *id, const char *subject)
+{
+    return may_use_reserve(leader, login_command(COMMAND_LOG_IN, id, subject, ""));
 }
 
 Test(replica_space, G8_the_reserve_is_for_ending_access)
@@ -188,7 +199,47 @@ Test(replica_space, G8_the_reserve_is_for_ending_access)
     expect_not(may_use_reserve(leader, (struct command){.type = COMMAND_USE, .use.count = 1}));
     expect(may_apply_policy(leader, true));
     expect_not(may_apply_policy(leader, false));
-    expect(may_log_in(leader, "user:operator"));
-    expect_not(may_log_in(leader, "user:dev1"));
+    expect(may_log_in(leader, "1", "user:operator"));
+    expect_not(may_log_in(leader, "2", "user:dev1"));
+    fixture_free(fixture);
+}
+
+static void commit_command(struct fixture *fixture, struct command command)
+{
+    static uint8_t n_commands;
+    struct fixture_write write;
+    command.key.bytes[sizeof command.key.bytes - 1] = ++n_commands;
+    fixture_command(fixture_leader(fixture), &write, &command, 1000);
+    fixture_run(fixture, 10);
+    expect_eq(write.done, 1);
+    expect_eq(write.outcome.error.code, LAPSE_OK, "%s", write.outcome.error.message);
+}
+
+Test(replica_space, G8_a_login_is_classified_by_its_account_and_not_by_the_claimed_name)
+{
+    struct fixture *fixture = three_with_a_past();
+    const struct issuer issuer = {.name = slice_str("company"),
+                                  .url = slice_str("https://login.example.org"),
+                                  .client_id = slice_str("lapse"),
+                                  .person.name = slice_str("preferred_username")};
+    const struct slice admin = slice_str("user:operator");
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    expect(lapse_is_ok(issuer_encode(&issuer, &bytes)));
+    commit_command(
+        fixture,
+        (struct command){.type = COMMAND_PUT_ISSUER, .principal = admin, .put_issuer.issuer = buf_slice(&bytes)});
+    buf_free(&bytes);
+    commit_command(fixture, login_command(COMMAND_LOG_IN, "1", "user:alice", ""));
+    commit_command(fixture, login_command(COMMAND_LOG_IN, "2", "user:bob", "group:dba"));
+    commit_command(fixture, (struct command){.type = COMMAND_SET_ROLES,
+                                             .principal = admin,
+                                             .set_roles = {.member = slice_str("user:alice"), .roles = ROLE_OPERATOR}});
+    struct fixture_node *leader = fixture_leader(fixture);
+    run_full(fixture, 500, leader, fixture_follower(fixture));
+    expect(may_log_in(leader, "1", "user:renamed"));
+    expect_not(may_log_in(leader, "2", "user:alice"));
+    expect(may_use_reserve(leader, login_command(COMMAND_RENEW_LOGIN, "2", "user:renamed", "")));
+    expect_not(may_use_reserve(leader, login_command(COMMAND_RENEW_LOGIN, "2", "user:renamed", "group:dba")));
     fixture_free(fixture);
 }

@@ -408,6 +408,7 @@ static void query_principals(struct run *run)
     struct lapse_error error;
     QUERY(store_login(store, user, S(""), &login));
     QUERY(store_account_by(store, &login, &account));
+    QUERY(store_login_subject(store, &login).len);
     QUERY(store_account_of(store, user, &account));
     QUERY(store_login_of_caller(store, workload, hash_of(1), &login));
     QUERY(store_login_by_token(store, workload, hash_of(1), key(1), &login));
