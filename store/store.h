@@ -376,6 +376,10 @@ bool store_list_scope(const struct store *store, struct slice scope, const struc
  * final event. */
 enum grant_verdict store_check(const struct store *store, const struct grant_query *query, int64_t now_ms,
                                struct grant *grant, bool *found);
+/* Returns RESOURCE_EXHAUSTED if a denial by store_check() is inconclusive, because the subject has more active grants
+ * for the resource than a check examines (LIMIT_CHECK_ACTIVE_SCAN). */
+lapse_result store_confirm_denial(const struct store *store, const struct grant_query *query, int64_t now_ms,
+                                  struct lapse_error *error) LAPSE_MUST_USE;
 
 /* The caller of a preview, and the principal that the preview is for. */
 struct store_previewer {

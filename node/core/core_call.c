@@ -140,6 +140,11 @@ static void answer_check(struct core_call *call)
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
         return;
     }
+    if (!allowed &&
+        !lapse_is_ok(store_confirm_denial(core_call_store(call), &call->check, call->time_ms, &call->error))) {
+        core_call_answer(call);
+        return;
+    }
     if (!allowed)
         core_refusals_check(call, verdict, found ? &grant : NULL);
     /* The grant that came closest to allowing the access may be for another resource, so check that the caller may see

@@ -4,6 +4,7 @@
  *   ACTIVATE_POINT   --> POINT_ACTIVATED; later barriers wait for an instance that registered as synchronizing
  *   RECORD_RECEIPTS  --> barrier by barrier, in the given order
  *   DEREGISTER_POINT --> POINT_ENDED; an exposure if its work may continue; a receipt for each waiting barrier
+ *   ADVANCE          --> the receipts that DEREGISTER_POINT has deferred
  *
  * A point resends its commands after each reconnect. A command whose result is already in the state succeeds without an
  * event. */
@@ -45,16 +46,13 @@ static void emit_point_event(struct apply *apply, enum store_event_type type, ui
 
 /* Removal */
 
-/* Removes an instance of an enforcement point. Receipts may still refer to the instance, so its entry in the table
- * remains until the last of those receipts is removed. */
+/* Releases a deregistered instance for which no barrier waits. Receipts may still refer to the instance, so its entry
+ * in the table remains until the last of those receipts is removed. */
 static void retire_point(struct store *store, uint32_t item)
 {
     struct points *points = &store->points;
-    digest_sub(&store->sum, points_at(points, item)->sessions_sum);
-    sessions_leave(&store->sessions, points_at(points, item));
     digest_sub(&store->sum, point_digest(points_at(points, item), store->strings.chunks));
     struct point_item *point = slabs_edit(&points->items, item);
-    points_unlist(points, store->strings.chunks, item);
     strings_unref(&store->strings, point->principal);
     strings_unref(&store->strings, point->scope);
     strings_unref(&store->strings, point->address);
@@ -68,6 +66,38 @@ static void retire_point(struct store *store, uint32_t item)
     }
     strings_unref(&store->strings, point->id);
     points_erase(points, item);
+}
+
+/* Removes an instance and its sessions. If barriers still wait for it, points_advance() records their receipts. */
+static void remove_point(struct store *store, uint32_t item, enum receipt_level level)
+{
+    struct points *points = &store->points;
+    digest_sub(&store->sum, points_at(points, item)->sessions_sum);
+    sessions_leave(&store->sessions, points_at(points, item));
+    points_unlist(points, store->strings.chunks, item);
+    if (points_at(points, item)->waits == 0) {
+        retire_point(store, item);
+        return;
+    }
+    struct point_item *point = slabs_edit(&points->items, item);
+    digest_sub(&store->sum, point_digest(point, store->strings.chunks));
+    point->state = level == RECEIPT_LEFT ? POINT_DEPARTING_LEFT : POINT_DEPARTING_EXPIRED;
+    digest_add(&store->sum, point_digest(point, store->strings.chunks));
+    points_list_departing(points, item, true);
+}
+
+void points_advance(struct apply *apply)
+{
+    struct points *points = &apply->store->points;
+    const uint32_t item = points_listed(points, POINTS_DEPARTING, 0);
+    if (item == 0)
+        return;
+    const bool has_left = points_at(points, item)->state == POINT_DEPARTING_LEFT;
+    barriers_record_departure(apply, item, has_left ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED);
+    if (points_at(points, item)->waits > 0)
+        return;
+    points_list_departing(points, item, false);
+    retire_point(apply->store, item);
 }
 
 /* REGISTER_POINT */
@@ -327,9 +357,10 @@ lapse_result apply_end_point(struct apply *apply)
     emit_point_event(apply, STORE_EVENT_POINT_ENDED, item, end);
     exposures_note_end(apply, item, end, apply->command->deregister_point.confirmed_revision);
     point_owner_left(apply, store_string(store, id));
-    barriers_record_departure(
-        apply, item, end == POINT_END_LEFT || end == POINT_END_LEFT_OPEN ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED);
-    retire_point(store, item);
+    const enum receipt_level level =
+        end == POINT_END_LEFT || end == POINT_END_LEFT_OPEN ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED;
+    barriers_record_departure(apply, item, level);
+    remove_point(store, item, level);
     point_owner_follow(store, store_string(store, id));
     strings_unref(&store->strings, id);
     return lapse_ok();

@@ -24,5 +24,7 @@ lapse_result apply_session_begin(struct apply *apply) LAPSE_MUST_USE;
 lapse_result apply_session_end(struct apply *apply) LAPSE_MUST_USE;
 /* Emits the event that instructs an enforcement point to terminate a session. */
 lapse_result apply_end_session(struct apply *apply) LAPSE_MUST_USE;
+/* Continues to record the receipts of the oldest deregistered instance for which barriers still wait. */
+void points_advance(struct apply *apply);
 
 #endif

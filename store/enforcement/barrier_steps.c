@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/changes/events.h"
 #include "store/enforcement/exposure_evidence.h"
@@ -592,7 +593,10 @@ void barriers_record_departure(struct apply *apply, uint32_t point, enum receipt
 {
     struct store *store = apply->store;
     uint32_t item = store->barriers.open.oldest;
-    while (points_at(&store->points, point)->waits > 0) {
+    const uint32_t waits = points_at(&store->points, point)->waits;
+    const uint32_t deferred =
+        store->level >= LEVEL_SECOND && waits > LIMIT_DEPARTURE_RECEIPTS ? waits - LIMIT_DEPARTURE_RECEIPTS : 0;
+    while (points_at(&store->points, point)->waits > deferred) {
         uint32_t newer = barrier_at(&store->barriers, item)->newer;
         record_receipt(apply, item, point, level, apply->now_ms);
         item = newer;
@@ -692,7 +696,7 @@ bool store_barrier_of(const struct store *store, struct grant_id grant, struct b
 bool store_barrier_waits_for(const struct store *store, uint64_t id, struct random_id instance)
 {
     uint32_t item = barriers_find(&store->barriers, id), point = points_find(&store->points, &instance);
-    return item != 0 && point != 0 &&
+    return item != 0 && point != 0 && point_is_registered(points_at(&store->points, point)) &&
            find_waiting_entry(store, item, u48_get(points_at(&store->points, point)->revision)) != NULL;
 }
 
@@ -707,7 +711,7 @@ bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t
 {
     const struct receipt_block *block = block_of(store, barriers_find(&store->barriers, id));
     for (uint32_t i = *place; block != NULL && i < block->n; i++) {
-        if (block->entries[i].level != 0)
+        if (block->entries[i].level != 0 || point_is_departing(points_at(&store->points, block->entries[i].point)))
             continue;
         *instance = points_at(&store->points, block->entries[i].point)->instance;
         *place = i + 1;

@@ -29,7 +29,8 @@ void barrier_open_scope(struct apply *apply, struct slice scope, const struct se
 /* Records a receipt ENFORCED or FAILED, if the barrier waits for it. ENFORCED counts as RECEIVED for an enforcement
  * point that terminates no sessions. */
 void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_t point);
-/* Records a receipt of this level for a departed enforcement point in all open barriers that wait for it. */
+/* Records a receipt of this level for a departed enforcement point in the oldest barriers that wait for it, up to
+ * LIMIT_DEPARTURE_RECEIPTS. At feature level 1, there is no limit. */
 void barriers_record_departure(struct apply *apply, uint32_t point, enum receipt_level level);
 
 #endif

@@ -30,8 +30,11 @@
 /* Maximum number of catalogs of one principal. A catalog lists the resources that a proxy or provisioner serves. */
 #define LIMIT_CATALOGS_PER_PRINCIPAL 128u
 /* Number of open barriers at which the limit on awaited receipts drops from LIMIT_RECEIPTS_OPEN to LIMIT_RECEIPTS.
- * Deregistering one enforcement point may complete all open barriers in one step. */
+ * Each deregistration of an enforcement point may examine all open barriers. */
 #define LIMIT_BARRIERS_OPEN_FEW 512u
+/* Maximum number of barriers in which one command records the receipt of a deregistered enforcement point, from feature
+ * level 2. Later commands record the remaining receipts. */
+#define LIMIT_DEPARTURE_RECEIPTS 512u
 /* Rate limit for audit records of grant usage. On average, an enforcement point may write one record per interval. The
  * interval is this value, or 1 ms for each registered point if that is longer. One point can thus write 100 records a
  * second, and all points together 1,000. */

@@ -183,6 +183,7 @@ static lapse_result apply_advance(struct apply *apply)
     bulk_revocations_advance(apply, bulk_revocations +
                                         advance_timers(apply, object_kinds_advance(apply, count - bulk_revocations)));
     movers_advance(apply, count / 2 + 1);
+    points_advance(apply);
     return lapse_ok();
 }
 

@@ -1,4 +1,5 @@
 /* Lists grants by filter, and checks whether any grant allows a query. */
+#include "proto/command/levels.h"
 #include "store/grants/token_index.h"
 #include "store/lookup/extensions.h"
 #include "store/lookup/grant_state.h"
@@ -248,6 +249,7 @@ struct search {
     const struct store *store;
     const struct grant_query *query;
     int64_t now_ms;
+    uint32_t n_active;     /* Number of active grants examined. */
     uint32_t n_explaining; /* Number of grants examined to explain a denial. */
     enum grant_verdict verdict;
     uint32_t slot; /* The best match so far, or 0. */
@@ -314,7 +316,7 @@ static bool visit_active(struct subject_search *index_search, uint32_t slot)
         consider_grant(search, slot);
     if (is_allowed(search))
         index_search->time_ms = (int64_t)search->order;
-    return true;
+    return ++search->n_active < LIMIT_CHECK_ACTIVE_SCAN || search->store->level < LEVEL_SECOND;
 }
 
 static bool visit_explaining(struct subject_search *index_search, uint32_t slot)
@@ -406,4 +408,32 @@ enum grant_verdict store_check(const struct store *store, const struct grant_que
     if (*found)
         read_found(&search, grant);
     return search.verdict;
+}
+
+static bool count_active(struct subject_search *search, uint32_t slot)
+{
+    (void)slot;
+    return ++*(uint32_t *)search->arg <= LIMIT_CHECK_ACTIVE_SCAN;
+}
+
+lapse_result store_confirm_denial(const struct store *store, const struct grant_query *query, int64_t now_ms,
+                                  struct lapse_error *error)
+{
+    const struct index_list *list = index_find(store, INDEX_SUBJECT, query->subject);
+    uint32_t n = 0;
+    if (store->level < LEVEL_SECOND || list == NULL || list->count <= LIMIT_CHECK_ACTIVE_SCAN ||
+        query->token_sha256.len > 0 || query->resource.len > LIMIT_PATH || locks_deny(store, query, now_ms))
+        return lapse_ok();
+    subject_index_search(store, &(struct subject_search){.subject = query->subject,
+                                                         .resource = query->resource,
+                                                         .criterion = SUBJECT_ACTIVE_AFTER,
+                                                         .time_ms = now_ms,
+                                                         .visit = count_active,
+                                                         .arg = &n});
+    if (n <= LIMIT_CHECK_ACTIVE_SCAN)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                      "cannot complete the check: the subject has more than %u active grants for this resource, and "
+                      "none of the examined grants allows the access; drop or revoke unused grants",
+                      LIMIT_CHECK_ACTIVE_SCAN);
 }

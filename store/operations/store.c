@@ -199,8 +199,9 @@ int64_t store_next_due_ms(const struct store *store)
     const struct object *object = object_next_due(&store->objects);
     if (object != NULL && object->due_ms < timers)
         timers = object->due_ms;
-    return (store->bulk_revocations.n > 0 || store->movers.has_work) && store->time_ms < timers ? store->time_ms
-                                                                                                : timers;
+    const bool has_work =
+        store->bulk_revocations.n > 0 || store->movers.has_work || store->points.orders[POINTS_DEPARTING].n > 0;
+    return has_work && store->time_ms < timers ? store->time_ms : timers;
 }
 
 static uint64_t bytes_held(const struct store *store)

@@ -22,7 +22,8 @@ static bool is_valid_revision(const struct store *store, uint64_t revision)
 
 static bool point_valid(const struct disk_point *point)
 {
-    bool listed = point->state == POINT_LIVE || point->state == POINT_FENCED;
+    if (point->state < POINT_LIVE || point->state > POINT_DEPARTING_EXPIRED)
+        return false;
     if (random_id_is_zero(&point->instance) || !lapse_is_ok(point_id_validate(point->id, NULL)) ||
         point->lease_ms < LIMIT_LEASE_MS_MIN || point->lease_ms > LIMIT_LEASE_MS_MAX ||
         point->grace_ms > LIMIT_GRACE_MS_MAX || point->ends > TERMINATION_CANCEL_ONLY ||
@@ -33,9 +34,8 @@ static bool point_valid(const struct disk_point *point)
     uint64_t use_times = point->use_through_ms | point->use_lost_ms | point->use_paid_ms;
     if (use_times > U48_MAX || (point->use_sequence == 0 && (use_times != 0 || point->use_complete)))
         return false;
-    if (!listed)
-        return point->state == POINT_DEREGISTERED && point->principal.len == 0 && point->scope.len == 0 &&
-               point->address.len == 0 && point->level == 0;
+    if (point->state == POINT_DEREGISTERED)
+        return point->principal.len == 0 && point->scope.len == 0 && point->address.len == 0 && point->level == 0;
     return lapse_is_ok(principal_validate(point->principal, "principal", NULL)) && point->scope.len > 0 &&
            lapse_is_ok(scope_validate(point->scope, NULL));
 }
@@ -82,7 +82,7 @@ const char *restore_point(struct store *store, struct restored_points *read, str
         return "invalid activation of an enforcement point";
     if (points_find(&store->points, &point.instance) != 0)
         return "two points have the same instance ID";
-    bool fits = point.state == POINT_DEREGISTERED ? store->points.n_deregistered < LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN
+    bool fits = point.state >= POINT_DEREGISTERED ? store->points.n_deregistered < LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN
                                                   : store->points.n < LIMIT_POINTS;
     if (!fits)
         return "too many points";
@@ -248,7 +248,7 @@ static const char *insert_receipt_entry(struct store *store, const struct barrie
         (n > 0 && record->point <= u48_get(entries[n - 1].revision)))
         return "receipts out of order";
     struct point_item *point = points_at(&store->points, item);
-    if (record->level == 0 && (!point_is_registered(point) || u48_get(track->done_revision) != 0))
+    if (record->level == 0 && (point->state == POINT_DEREGISTERED || u48_get(track->done_revision) != 0))
         return "a barrier waits for a receipt that can never arrive";
     if (record->emitted && u48_get(track->done_revision) != 0)
         return "invalid receipt";
@@ -398,6 +398,8 @@ static const char *check_points(const struct store *store)
         const struct point_item *point = points_at(&store->points, item);
         if (point->state == POINT_DEREGISTERED && point->named == 0)
             return "no receipt refers to a deregistered point";
+        if (point_is_departing(point) && point->waits == 0)
+            return "no barrier waits for a departing point";
     }
     return NULL;
 }

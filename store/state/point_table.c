@@ -250,10 +250,12 @@ uint32_t points_insert(struct points *points, uint8_t *const *chunks, const stru
     struct point_item *stored = slabs_edit(&points->items, item);
     *stored = *point;
     table_insert(&points->table, item, hash_instance(points, &stored->instance));
-    if (stored->state == POINT_DEREGISTERED)
-        points->n_deregistered++;
-    else
+    if (point_is_registered(stored))
         set_listed(points, chunks, item, true);
+    else
+        points->n_deregistered++;
+    if (point_is_departing(stored))
+        points_list_departing(points, item, true);
     return item;
 }
 
@@ -261,6 +263,11 @@ void points_unlist(struct points *points, uint8_t *const *chunks, uint32_t item)
 {
     set_listed(points, chunks, item, false);
     points->n_deregistered++;
+}
+
+void points_list_departing(struct points *points, uint32_t item, bool is_in)
+{
+    set_value(points, NULL, POINTS_DEPARTING, item, is_in);
 }
 
 void points_note_change(struct points *points, uint32_t item)

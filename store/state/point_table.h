@@ -4,6 +4,8 @@
  *   LIVE --fence--> FENCED --deregister--> DEREGISTERED --its last receipt is removed--> (freed)
  *     '--------------deregister------------'
  *
+ * If too many barriers wait for an instance, it is DEPARTING between its deregistration and its last receipt.
+ *
  * Registered instances (LIVE, FENCED) are kept in sorted lists, so that no command has to scan all of them. */
 #ifndef LAPSE_STORE_STATE_POINT_TABLE_H
 #define LAPSE_STORE_STATE_POINT_TABLE_H
@@ -14,7 +16,13 @@
 #include "store/points.h"
 #include "store/state/digest.h"
 
-enum point_state { POINT_LIVE = 1, POINT_FENCED = 2, POINT_DEREGISTERED = 3 };
+enum point_state {
+    POINT_LIVE = 1,
+    POINT_FENCED = 2,
+    POINT_DEREGISTERED = 3,
+    POINT_DEPARTING_LEFT = 4,    /* The remaining barriers get the receipt LEFT. */
+    POINT_DEPARTING_EXPIRED = 5, /* The remaining barriers get the receipt LEASE_EXPIRED. */
+};
 
 /* The state of a point's use reports (store/enforcement/use_records.c). All members are zero before its first batch. */
 struct point_use {
@@ -57,6 +65,7 @@ enum point_order {
     POINTS_BY_ID,
     POINTS_BY_PATTERN, /* One element for each pattern of a point's scope. */
     POINTS_BY_PRINCIPAL,
+    POINTS_DEPARTING, /* The only list of instances that are no longer registered. */
     POINT_ORDERS
 };
 
@@ -86,6 +95,11 @@ static inline bool point_is_registered(const struct point_item *point)
     return point->state == POINT_LIVE || point->state == POINT_FENCED;
 }
 
+static inline bool point_is_departing(const struct point_item *point)
+{
+    return point->state == POINT_DEPARTING_LEFT || point->state == POINT_DEPARTING_EXPIRED;
+}
+
 /* Returns the instance's item, even if the instance is deregistered, or 0. */
 uint32_t points_find(const struct points *points, const struct random_id *instance);
 /* Returns the item at this position of a list, or 0 past the end. */
@@ -106,8 +120,10 @@ bool points_visit_overlapping(const struct points *points, uint8_t *const *chunk
 
 /* Adds a new item with the state in `point`, and takes ownership of its strings. */
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point);
-/* Removes an item from all lists. */
+/* Removes an item from the lists of registered instances. */
 void points_unlist(struct points *points, uint8_t *const *chunks, uint32_t item);
+/* Adds an item to POINTS_DEPARTING, or removes it. */
+void points_list_departing(struct points *points, uint32_t item, bool is_in);
 /* Records in the journal that store_point_change() reads that this instance was fenced or removed. */
 void points_note_change(struct points *points, uint32_t item);
 /* Frees an item that is in no list. */

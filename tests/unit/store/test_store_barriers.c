@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "store/enforcement/limits.h"
 #include "store/limits.h"
 #include "tests/unit/store/points_fixture.h"
@@ -434,6 +435,78 @@ Test(store_barriers, G8_bounded_a_revocation_beyond_the_open_barriers_takes_effe
     points_activate(store, LIMIT_BARRIERS_OPEN + 2);
     expect(points_barrier(store, points_revoke(store, LIMIT_BARRIERS_OPEN + 2)).done, "there is capacity again");
     points_finish(store);
+}
+
+static void register_at_level_2(struct store *store, const char *id, uint64_t instance, enum termination_mode mode)
+{
+    struct command command = fixture_register(id, instance, SCOPE);
+    command.register_point.feature_level = LEVEL_SECOND;
+    command.register_point.ends = mode;
+    fixture_must(store, command, T0);
+}
+
+/* Applies ADVANCE to the store and to a copy that is restored from its snapshot, which must reach the same state. */
+static void advance_with_restored_copy(struct store *store)
+{
+    struct lapse_error error = {0};
+    struct buf bytes = fixture_snapshot(store, 1000);
+    struct store *restored = fixture_restore(buf_slice(&bytes), 1000, NULL, &error);
+    expect_not_null(restored, "%s", error.message);
+    expect_leq(store_next_due_ms(restored), T0 + 2);
+    fixture_must(store, fixture_advance(1), T0 + 2);
+    fixture_must(restored, fixture_advance(1), T0 + 2);
+    expect(fixture_same_digest(store, restored));
+    store_free(restored);
+    buf_free(&bytes);
+}
+
+Test(store_barriers, G5_G8_a_deregistration_completes_barriers_in_steps_and_with_the_same_outcome)
+{
+    static const struct {
+        enum termination_mode mode;
+        enum point_end end;
+        bool is_enforced;
+    } cases[] = {{TERMINATION_ALWAYS, POINT_END_LEASE_EXPIRED, true},
+                 {TERMINATION_WHILE_RUNNING, POINT_END_LEASE_EXPIRED, false},
+                 {TERMINATION_NONE, POINT_END_LEFT, false}};
+    for (size_t c = 0; c < ARRAY_LEN(cases); c++) {
+        struct store *store = fixture_store(NULL);
+        struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+        uint64_t ids[2 * LIMIT_DEPARTURE_RECEIPTS + 1];
+        const uint32_t n = ARRAY_LEN(ids);
+        struct random_id instance;
+        raise.set_feature_level.feature_level = LEVEL_SECOND;
+        fixture_must(store, raise, T0);
+        register_at_level_2(store, "bystander", 1, TERMINATION_ALWAYS);
+        register_at_level_2(store, "other", 2, TERMINATION_ALWAYS);
+        register_at_level_2(store, "edge", 3, cases[c].mode);
+        for (uint32_t i = 0; i < n; i++) {
+            points_activate(store, i + 1);
+            ids[i] = points_revoke(store, i + 1);
+            if (i > 0)
+                fixture_must(store, fixture_receipt(ids[i], 1, RECEIPT_ENFORCED, T0 + 1), T0 + 1);
+        }
+        fixture_must(store, points_end(3, cases[c].end), T0 + 2);
+        fixture_must(store, points_end(2, POINT_END_LEFT), T0 + 2);
+        expect_eq(store_barriers_open(store), n - LIMIT_DEPARTURE_RECEIPTS + 1);
+        expect_not(store_barrier_waits_for(store, ids[n - 1], fixture_random_id(3)));
+        expect_not(store_barrier_next_waiting(store, ids[n - 1], &(uint32_t){0}, &instance));
+        fixture_must(store, fixture_receipt(ids[n - 1], 3, RECEIPT_ENFORCED, T0 + 2), T0 + 2); /* It is too late. */
+        for (int step = 0; step < 3; step++)
+            advance_with_restored_copy(store);
+        expect_eq(store_barriers_open(store), 2);
+        advance_with_restored_copy(store);
+        expect_gt(store_next_due_ms(store), T0 + 2);
+        expect(store_barrier_waits_for(store, ids[0], fixture_random_id(1)));
+        for (uint32_t i = 1; i < n; i++) {
+            const struct barrier barrier = points_barrier(store, ids[i]);
+            expect(barrier.done && barrier.enforced == 1);
+            expect_eq(barrier.left, cases[c].end == POINT_END_LEFT ? 2 : 1);
+            expect_eq(barrier.not_ended, !cases[c].is_enforced);
+            expect_eq(barrier.outcome == OUTCOME_ENFORCED, cases[c].is_enforced, "case %zu, barrier %u", c, i);
+        }
+        points_finish(store);
+    }
 }
 
 /* One slot is reserved for the point that a restore registers. */

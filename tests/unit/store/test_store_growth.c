@@ -75,7 +75,7 @@ static const struct {
     /* These operations examine all logins of a workload, or of the cluster. */
     {"LOG_OUT: all logins", LOGINS},
     {"REMOVE_ISSUER", LOGINS},
-    /* This command completes the barriers that wait for the point, and lists its sessions and grants in an exposure. */
+    /* This command completes a batch of barriers, and lists the point's sessions and grants in an exposure. */
     {"DEREGISTER_POINT", GRANTS | ON(SESSIONS) | ON(ENDED_LOGINS)},
     /* These commands examine all grants. */
     {"SET_LOCAL_DOMAIN", GRANTS | LOGINS},
@@ -380,6 +380,7 @@ static void query_grants(struct run *run)
     QUERY(store_locked(store, &query, now_ms));
     query.action = S("write");
     QUERY_AS("denied", store_check(store, &query, now_ms, &grant, &is_found));
+    QUERY(store_confirm_denial(store, &query, now_ms, &error).code);
     query.resource = S(MANUAL_RESOURCE);
     QUERY_AS("not active", store_check(store, &query, now_ms, &grant, &is_found));
     QUERY(store_get(store, fixture_id(run->root), &grant));

@@ -3,8 +3,10 @@
 #include <stdio.h>
 
 #include "base/minmax.h"
+#include "proto/command/levels.h"
 #include "store/lookup/extensions.h"
 #include "store/lookup/grant_state.h"
+#include "store/operations/limits.h"
 #include "store/policy/policy_usage.h"
 #include "store/state/limits.h"
 #include "store/state/subject_index.h"
@@ -256,4 +258,46 @@ Test(subject_index, decisions_equal_those_of_a_scan_also_after_a_restore)
     expect(fixture_same_digest(world.store, world.restored));
     store_free(world.store);
     store_free(world.restored);
+}
+
+static void activate_grant(struct store *store, uint64_t number, const char *resource, const char *action)
+{
+    struct command command = fixture_request(number);
+    command.request.terms.resource = slice_str(resource);
+    command.request.terms.actions[0] = slice_str(action);
+    fixture_must(store, command, T0);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
+}
+
+/* Returns OK if the access is allowed, PERMISSION_DENIED if it is denied, or the error of an inconclusive check. */
+static enum lapse_code check_access(const struct store *store, const char *resource, const char *action)
+{
+    const struct grant_query query = {slice_str("user:dev1"), slice_str(resource), slice_str(action)};
+    struct lapse_error error;
+    struct grant grant;
+    if (store_check(store, &query, T0, &grant, &(bool){false}) == GRANT_ALLOWS)
+        return LAPSE_OK;
+    return lapse_is_ok(store_confirm_denial(store, &query, T0, &error)) ? LAPSE_PERMISSION_DENIED : error.code;
+}
+
+Test(subject_index, G8_a_check_examines_a_limited_number_of_grants_and_never_denies_wrongly)
+{
+    struct store *store = fixture_store(NULL);
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    raise.set_feature_level.feature_level = LEVEL_SECOND;
+    activate_grant(store, 1, "db/other", "read");
+    activate_grant(store, 2, "db/busy", "write");
+    for (uint64_t i = 0; i < LIMIT_CHECK_ACTIVE_SCAN; i++)
+        activate_grant(store, 3 + i, "db/busy", "read");
+    expect_eq(check_access(store, "db/busy", "write"), LAPSE_OK, "feature level 1 has no limit");
+    expect_eq(check_access(store, "db/busy", "drop"), LAPSE_PERMISSION_DENIED);
+    fixture_must(store, raise, T0);
+    expect_eq(check_access(store, "db/busy", "write"), LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(check_access(store, "db/busy", "read"), LAPSE_OK);
+    expect_eq(check_access(store, "db/other", "read"), LAPSE_OK);
+    expect_eq(check_access(store, "db/other", "write"), LAPSE_PERMISSION_DENIED);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 3, "user:ops"), T0);
+    expect_eq(check_access(store, "db/busy", "write"), LAPSE_OK);
+    expect_eq(check_access(store, "db/busy", "drop"), LAPSE_PERMISSION_DENIED);
+    store_free(store);
 }
