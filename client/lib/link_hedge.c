@@ -38,7 +38,7 @@ static bool can_attempt(struct link *link, const struct endpoint *endpoint)
         return link_is_usable(link, hedge);
     if (link_budget_wait_ms(link) > 0 || (link->only != NULL && endpoint != link->only))
         return false;
-    if (endpoint == link->current->endpoint)
+    if (link->current != NULL && endpoint == link->current->endpoint)
         return link->confirms_nodes && link->current->is_verified;
     return endpoint_is_candidate(endpoint);
 }
@@ -49,7 +49,8 @@ static void start_attempt(struct link *link)
     struct endpoint *best = NULL;
     if (!link->hedging.has_started) {
         link->hedging.has_started = true;
-        link->current->endpoint->failed_ms = clock_boot_ms();
+        if (link->current != NULL)
+            link->current->endpoint->failed_ms = clock_boot_ms();
         if (link_is_usable(link, connection)) {
             connection->endpoint->failed_ms = clock_boot_ms() - 1;
             link->handler.on_hedge(link->arg, connection);
@@ -81,8 +82,9 @@ static void on_interval(uv_timer_t *timer)
         return;
     }
     CHECK(uv_timer_start(timer, on_interval, link_jitter_ms(link->hedging.interval_ms) + 1, 0) == 0);
-    /* Without a current connection, the link is in its backoff, and then tries the next endpoint itself. */
-    if (link->current != NULL)
+    /* After its backoff or a membership poll, the link tries the next endpoint itself. It also has no current connection
+     * while a guard's stream continues after a GOAWAY. */
+    if (link->current != NULL || (!link->pausing && !link_needs_poll(link)))
         start_attempt(link);
 }
 

@@ -21,7 +21,7 @@
 /* A message or action for all streams of a node. */
 struct errand {
     STAILQ_ENTRY(errand) entry;
-    enum { ERRAND_BYTES, ERRAND_RESYNC, ERRAND_FINISH, ERRAND_CUT } kind;
+    enum { ERRAND_BYTES, ERRAND_RESYNC, ERRAND_FINISH, ERRAND_CUT, ERRAND_GOAWAY } kind;
     enum lapse_code code;
     uint64_t told; /* Revision that these bytes deliver. */
     size_t len;
@@ -641,6 +641,8 @@ static void run_errand(struct fake_edge_node *node, const struct errand *errand)
             stream->told = errand->told > stream->told ? errand->told : stream->told;
         } else if (errand->kind == ERRAND_FINISH) {
             grpc_call_finish(stream->call, errand->code, "ended");
+        } else if (errand->kind == ERRAND_GOAWAY) {
+            grpc_connection_shutdown(grpc_call_connection(stream->call), UINT32_MAX);
         }
         buf_free(&bytes);
     }
@@ -747,6 +749,13 @@ void fake_edge_cut(struct fake_edge_node *node)
 {
     pthread_mutex_lock(&node->edge->lock);
     errand_add(node, ERRAND_CUT, LAPSE_OK, slice_of(NULL, 0));
+    pthread_mutex_unlock(&node->edge->lock);
+}
+
+void fake_edge_goaway(struct fake_edge_node *node)
+{
+    pthread_mutex_lock(&node->edge->lock);
+    errand_add(node, ERRAND_GOAWAY, LAPSE_OK, slice_of(NULL, 0));
     pthread_mutex_unlock(&node->edge->lock);
 }
 

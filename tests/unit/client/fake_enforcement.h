@@ -132,6 +132,8 @@ void fake_edge_stop(struct fake_edge_node *node); /* Stops abruptly, like kill -
 void fake_edge_restore(struct fake_edge *edge, uint64_t epoch, uint64_t revision, const char *key);
 /* Drops all connections. The node still accepts new ones. */
 void fake_edge_cut(struct fake_edge_node *node);
+/* Sends GOAWAY on the connection of each stream. The streams stay open. */
+void fake_edge_goaway(struct fake_edge_node *node);
 /* Stops or resumes this node's pongs. */
 void fake_edge_mute(struct fake_edge_node *node, bool mute);
 uint32_t fake_edge_streams(struct fake_edge_node *node);

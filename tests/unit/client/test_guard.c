@@ -531,6 +531,23 @@ Test(guard, a_starting_guard_that_gets_events_but_no_lease_tries_another_node)
     end(&f);
 }
 
+Test(guard, tries_another_node_if_its_stream_is_overdue_after_a_goaway)
+{
+    struct fixture f;
+    prepare(&f);
+    struct fake_edge_node *other = fake_edge_start(f.edge, 0);
+    const uint16_t port = fake_edge_port(other);
+    f.options.client.endpoints = fake_edge_endpoints(f.edge);
+    fake_edge_stop(other);
+    open_guard(&f);
+    ready(&f);
+    fake_edge_goaway(f.node);
+    fake_edge_mute(f.node, true);
+    other = fake_edge_start(f.edge, port);
+    WAIT_UNTIL(fake_edge_streams(other) > 0 && fake_edge_streams(f.node) == 0 && permits(&f));
+    end(&f);
+}
+
 Test(guard, a_suspended_machine_wakes_up_denying)
 {
     struct fixture f;
