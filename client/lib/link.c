@@ -185,7 +185,7 @@ static lapse_result copy_settings(struct link *link, const struct lapse_client_o
     link->has_fixed_endpoints = options->fixed_endpoints;
     link->membership_file = options->membership_file == NULL ? NULL : mem_strdup(options->membership_file);
     link->connect_timeout_ms = or_default(options->connect_timeout_ms, 1000);
-    /* An early ping lets TCP detect a broken path after the connect timeout. A slow node has more time to respond. */
+    /* An early ping lets the link try another node (link_standby.c) well before the keepalive timeout. */
     link->keepalive_ms = or_default(options->keepalive_ms, 1000);
     link->keepalive_timeout_ms = or_default(options->keepalive_timeout_ms, 3000);
     link->backoff_min_ms = or_default(options->backoff_min_ms, 20);
@@ -515,7 +515,15 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
     maybe_closed(link);
 }
 
-static const struct grpc_channel_handler channel_handler = {on_channel_open, on_channel_goaway, on_channel_close};
+static void on_channel_ping(struct grpc_channel *channel)
+{
+    struct link_connection *connection = grpc_channel_owner(channel);
+    if (connection == connection->link->current)
+        link_standby_await_ping(connection->link);
+}
+
+static const struct grpc_channel_handler channel_handler = {on_channel_open, on_channel_goaway, on_channel_close,
+                                                            on_channel_ping};
 
 bool link_has_others(const struct link *link)
 {
@@ -554,16 +562,16 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, bool is_
                           struct lapse_error *error)
 {
     struct link_connection *connection = mem_calloc(1, sizeof *connection);
-    struct tls_options tls = {.alpn = "h2",
-                              .owner_pings = link->keepalive_ms > PROBES_UP_TO_MS,
-                              .connect_timeout_ms = limit_timeout_ms(link, 2, link->connect_timeout_ms),
-                              .syn_interval_ms = is_hedge ? link->connect_timeout_ms / HEDGE_SYNS : 0,
-                              /* A guard hedges instead of giving up a connection that may recover. */
-                              .user_timeout_ms = link->confirms_nodes ? link->keepalive_timeout_ms : 0,
-                              .handshake_timeout_ms =
-                                  limit_timeout_ms(link, 2, HANDSHAKE_TIMEOUT_MS << link->handshake_timeouts),
-                              .on_connected = on_connected,
-                              .arg = connection};
+    struct tls_options tls = {
+        .alpn = "h2",
+        .owner_pings = link->keepalive_ms > PROBES_UP_TO_MS,
+        .connect_timeout_ms = limit_timeout_ms(link, 2, link->connect_timeout_ms),
+        .syn_interval_ms = is_hedge ? link->connect_timeout_ms / HEDGE_SYNS : 0,
+        /* The link tries other nodes before it gives up a connection that may recover. */
+        .user_timeout_ms = (uint32_t)max_i64(link->keepalive_timeout_ms, link->connect_timeout_ms),
+        .handshake_timeout_ms = limit_timeout_ms(link, 2, HANDSHAKE_TIMEOUT_MS << link->handshake_timeouts),
+        .on_connected = on_connected,
+        .arg = connection};
     struct grpc_channel_options options = {.authority = endpoint->text,
                                            .flag = link->stale ? METADATA_STALE : NULL,
                                            .keepalive_ms = limit_timeout_ms(link, 4, link->keepalive_ms),

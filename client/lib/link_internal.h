@@ -78,7 +78,7 @@ struct link_standby {
     /* The Cluster.Standby call on the standby connection; NULL until the current and the standby connection are both
      * open. */
     struct grpc_request *call;
-    uv_timer_t timer;      /* Timer for the next attempt to open the standby connection. */
+    uv_timer_t timer;      /* Timer for the next attempt to open or replace the standby connection. */
     uint32_t failures;     /* Number of consecutive failed attempts to open the standby connection. */
     int64_t not_before_ms; /* Time on the boot clock at which the backoff after a failure expires. */
     /* For a guard, the period within which it opens the standby connection; see link_set_standby. */
@@ -208,6 +208,8 @@ void link_standby_redial(struct link *link);
  * `least_backoff_ms`. */
 void link_standby_fail(struct link *link, int64_t least_backoff_ms);
 
+/* Starts the wait for the response to a keepalive ping. Call it when the current connection has sent that ping. */
+void link_standby_await_ping(struct link *link);
 /* Gives up the standby role of the standby connection, which stays open. */
 void link_standby_detach(struct link *link);
 /* Returns whether a plain client needs a standby connection and has none that is open. */

@@ -1,10 +1,12 @@
 /* The standby connection, with which the link leaves a frozen or partitioned node quickly (docs/concepts/failover.md).
  *
  * A guard keeps one if its node requests it. Any other client opens one when a handshake or a call is slow; a watch is
- * such a call. The standby connection becomes the current one in three cases:
+ * such a call. The standby connection becomes the current one in four cases:
  *
  *   - Its node sends a hint that the current node is silent. The open calls are retried with their request IDs.
  *   - It opens while the handshake of the current connection is still incomplete.
+ *   - It opens while a keepalive ping on a plain client's current connection is overdue. An overdue ping makes the
+ *     client replace its standby connection, because one fault may have broken both connections.
  *   - The current connection fails.
  *
  * In a cluster of five nodes, the standby node may fail together with the current one. A plain client therefore hedges a
@@ -33,8 +35,8 @@
 #define BACKOFF_DOUBLINGS_MAX 20
 /* Backoff after a node has rejected the Cluster.Standby call for lack of capacity. */
 #define REJECTED_BACKOFF_MS (10 * 60 * 1000)
-/* A standby handshake is hedged after this multiple of the time at which a handshake counts as slow. */
-#define HEDGE_FACTOR 5
+/* A standby handshake or a keepalive ping is overdue after this multiple of the time at which it counts as slow. */
+#define OVERDUE_FACTOR 5
 /* The smallest cluster that tolerates two failed nodes, and the divisor of the standby connection's keepalive there. */
 #define TWO_FAILURES_NODES_MIN 5
 #define KEEPALIVE_DIVISOR 2
@@ -73,6 +75,11 @@ static int64_t slow_after_ms(const struct link *link)
     return link->connect_timeout_ms / SLOW_TIMEOUT_DIVISOR + SLOW_ROUND_TRIPS * link->current->endpoint->trip_us / 1000;
 }
 
+static uint32_t overdue_after_ms(const struct link *link)
+{
+    return (uint32_t)(OVERDUE_FACTOR * slow_after_ms(link));
+}
+
 bool link_standby_is_missing(const struct link *link)
 {
     return is_wanted(link) && (link->standby.connection == NULL || !link->standby.connection->is_verified);
@@ -90,7 +97,7 @@ static void hedge_standby(uv_timer_t *timer)
 {
     struct link *link = timer->data;
     if (link_standby_is_missing(link))
-        link_hedge(link, (uint32_t)(HEDGE_FACTOR * slow_after_ms(link)));
+        link_hedge(link, overdue_after_ms(link));
 }
 
 /* Returns the endpoint for the standby connection, or NULL. It chooses the other node whose last failure is oldest, and
@@ -136,7 +143,7 @@ static void open_standby(uv_timer_t *timer)
     if (!lapse_is_ok(link_connect(link, endpoint, false, &link->standby.connection, NULL)))
         back_off(link, endpoint, 0);
     else if (!link->confirms_nodes)
-        CHECK(uv_timer_start(timer, hedge_standby, (uint64_t)(HEDGE_FACTOR * slow_after_ms(link)), 0) == 0);
+        CHECK(uv_timer_start(timer, hedge_standby, overdue_after_ms(link), 0) == 0);
 }
 
 void link_standby_schedule(struct link *link)
@@ -171,6 +178,30 @@ void link_standby_fail(struct link *link, int64_t least_backoff_ms)
     link->standby.connection = NULL;
     link->standby.call = NULL;
     back_off(link, connection->endpoint, least_backoff_ms);
+}
+
+/* --- Overdue pings --- */
+
+static bool is_ping_overdue(const struct link *link)
+{
+    return !link->confirms_nodes && grpc_channel_ping_age_ms(link->current->channel) > overdue_after_ms(link);
+}
+
+static void check_ping(uv_timer_t *timer)
+{
+    struct link *link = timer->data;
+    if (!is_wanted(link) || !is_ping_overdue(link) || link_budget_wait_ms(link) > 0)
+        return;
+    link_budget_charge(link, 1);
+    drop_standby(link);
+    open_standby(timer);
+}
+
+void link_standby_await_ping(struct link *link)
+{
+    /* Without an established standby connection, the timer is in use for opening one. */
+    if (!link->confirms_nodes && link->standby.call != NULL)
+        CHECK(uv_timer_start(&link->standby.timer, check_ping, overdue_after_ms(link) + 1, 0) == 0);
 }
 
 /* --- Moving --- */
@@ -282,6 +313,8 @@ static void start_call(struct link *link)
                                        &handler, standby->connection, &standby->call)))
         link_retire(standby->connection);
     buf_free(&bytes);
+    if (grpc_channel_ping_age_ms(link->current->channel) > 0 && !is_ping_overdue(link))
+        link_standby_await_ping(link);
 }
 
 void link_standby_update(struct link *link)
@@ -298,6 +331,9 @@ void link_standby_update(struct link *link)
     else if (standby->node == current->node)
         /* Both connections can reach the same node, for example through a load balancer. */
         link_retire(standby);
+    else if (is_ping_overdue(link) && link->handler.on_move(link->arg, link_round_trip_us(standby),
+                                                            "the node does not respond to a keepalive ping"))
+        move_to_standby(link);
     else
         start_call(link);
 }

@@ -152,12 +152,17 @@ static void on_turn(struct h2 *h2)
         h2_timer_set(h2, h2->last_input_ms + channel->options.keepalive_ms);
 }
 
+static bool is_ping_outstanding(const struct grpc_channel *channel)
+{
+    return channel->ping_sent_ms != INT64_MAX && channel->h2.last_input_ms < channel->ping_sent_ms;
+}
+
 static int64_t keep_alive(struct grpc_channel *channel, int64_t now_ms)
 {
     int64_t quiet_until_ms = channel->h2.last_input_ms + channel->options.keepalive_ms;
     if (channel->n_requests == 0)
         return INT64_MAX;
-    if (channel->ping_sent_ms == INT64_MAX || channel->h2.last_input_ms >= channel->ping_sent_ms) {
+    if (!is_ping_outstanding(channel)) {
         channel->ping_sent_ms = INT64_MAX;
         if (quiet_until_ms > now_ms)
             return quiet_until_ms;
@@ -165,6 +170,8 @@ static int64_t keep_alive(struct grpc_channel *channel, int64_t now_ms)
         h2_wake(&channel->h2);
         channel->ping_sent_ms = now_ms;
         channel->ping_is_late = false;
+        if (channel->handler.on_ping != NULL)
+            channel->handler.on_ping(channel);
     }
     int64_t dead_ms = channel->ping_sent_ms + channel->options.keepalive_timeout_ms;
     if (dead_ms > now_ms)
@@ -278,6 +285,11 @@ void grpc_channel_set_keepalive(struct grpc_channel *channel, uint32_t keepalive
 {
     channel->options.keepalive_ms = keepalive_ms;
     channel->options.keepalive_timeout_ms = timeout_ms;
+}
+
+int64_t grpc_channel_ping_age_ms(const struct grpc_channel *channel)
+{
+    return is_ping_outstanding(channel) ? h2_now(&channel->h2) - channel->ping_sent_ms : 0;
 }
 
 void grpc_channel_close(struct grpc_channel *channel)

@@ -16,6 +16,7 @@ struct grpc_channel_handler {
     void (*on_goaway)(struct grpc_channel *channel);
     /* The last callback. Every call has already ended. The channel is freed when this callback returns. */
     void (*on_close)(struct grpc_channel *channel, const struct lapse_error *why);
+    void (*on_ping)(struct grpc_channel *channel); /* A keepalive PING was sent. May be NULL. */
 };
 
 struct grpc_request_handler {
@@ -48,6 +49,8 @@ struct stream *grpc_channel_stream(const struct grpc_channel *channel); /* Retur
 bool grpc_channel_is_ready(const struct grpc_channel *channel);
 /* Replaces the channel's keepalive options, which must not be 0. They take effect with the next call at the latest. */
 void grpc_channel_set_keepalive(struct grpc_channel *channel, uint32_t keepalive_ms, uint32_t timeout_ms);
+/* Returns for how long a keepalive PING has been outstanding without any input from the server; 0 if none is. */
+int64_t grpc_channel_ping_age_ms(const struct grpc_channel *channel);
 void grpc_channel_close(struct grpc_channel *channel);
 
 /* Starts a call with a copy of `message`. `trace` is the call's trace ID (grpc_trace.h), or NULL. `timeout_ms` is sent

@@ -142,10 +142,15 @@ class Clients(Case):
         agent.send(signal.SIGSTOP)
         watch = self.start_command(node, "auditor", "watch")
         revoke = self.start_command(node, "operator", "revoke", grant.id, "--reason", "test", "--timeout", "50s")
-        self.wait_for_standbys(node, before + 2)
+        # On a busy machine, the commands may switch because of an overdue ping before their hints are sent.
+        channel = self.enterContext(grpc.secure_channel(other.endpoint, self.cluster.pki.credentials("auditor")))
+        request = messages("cluster").StandbyRequest(primary_node=node.id)
+        hints = channel.unary_stream("/lapse.v1.Cluster/Standby", type(request).SerializeToString)(request)
+        self.addCleanup(hints.cancel)
+        self.wait_for_standbys(node, before + 3)
 
         self.freeze(node)
-        eventually("both clients receive a hint", lambda: total(self.others(node), "lapse_failover_hints_total") >= 2)
+        self.assertEqual(next(hints), b"")
         agent.send(signal.SIGCONT)
         output = revoke.communicate()[0]
         self.assertEqual(revoke.returncode, CHECK_ONLY, output)

@@ -468,6 +468,8 @@ static void on_wake(uv_async_t *async)
 {
     struct fake_node *node = async->data;
     struct watch *watch;
+    while (atomic_load(&node->mode) == FAKE_FROZEN && !atomic_load(&node->stop))
+        uv_sleep(1);
     if (atomic_load(&node->stop)) {
         if (!node->stopping)
             stop_now(node);

@@ -19,6 +19,7 @@ enum fake_mode {
     FAKE_REFUSES,       /* Every call fails with PERMISSION_DENIED. */
     FAKE_PENDING,       /* Every call fails with DEADLINE_EXCEEDED, like a revocation that was not confirmed in time. */
     FAKE_SILENT,        /* Accepts calls and never responds. */
+    FAKE_FROZEN,        /* Stops its event loop at the next published event, until the mode changes. */
     FAKE_HANGS_UP,      /* Executes the request, then closes the connection without a response. */
     FAKE_ANSWERS_JUNK,  /* Responds with bytes that are not a valid message. */
     FAKE_LAGS,          /* Resends the two events before a watch's resume position. */

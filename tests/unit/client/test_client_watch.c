@@ -1,9 +1,11 @@
 /* Tests lapse_watch_* against nodes that crash, lag, send invalid data or are restored (fake_node.h). A watch must
  * deliver every event exactly once and in order, or resync (G7). */
+#include <netinet/in.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "client/rpc.h"
 #include "tests/unit/client/fake_node.h"
 #include "tests/unit/net/tls_fixture.h"
@@ -119,21 +121,29 @@ struct fixture {
     struct lapse_watch *watch;
 };
 
-static void setup(struct fixture *f, int nodes)
+static void setup_cluster(struct fixture *f, int nodes)
 {
     memset(f, 0, sizeof *f);
     pthread_mutex_init(&f->seen.lock, NULL);
     f->cluster = fake_cluster_new();
     for (int i = 0; i < nodes; i++)
         fake_node_start(f->cluster, 0);
+}
+
+static void setup_client(struct fixture *f, struct lapse_client_options options)
+{
     struct tls_files files = fixture_files(f->cluster->pki, "dev1");
-    struct lapse_client_options options = {.endpoints = fake_endpoints(f->cluster),
-                                           .certificate = files.certificate,
-                                           .key = files.key,
-                                           .ca_file = files.ca_file,
-                                           .backoff_max_ms = 50};
     struct lapse_error error = {0};
+    options.certificate = files.certificate;
+    options.key = files.key;
+    options.ca_file = files.ca_file;
     expect(lapse_is_ok(lapse_client_new(&options, &f->client, &error)), "%s", error.message);
+}
+
+static void setup(struct fixture *f, int nodes)
+{
+    setup_cluster(f, nodes);
+    setup_client(f, (struct lapse_client_options){.endpoints = fake_endpoints(f->cluster), .backoff_max_ms = 50});
 }
 
 static void start_watch(struct fixture *f, const struct lapse_watch_options *options)
@@ -336,6 +346,54 @@ Test(watch, leaves_a_node_that_falls_silent)
     expect_not_null(strstr(f.seen.failure, "no message was received for 300 ms"), "%s", f.seen.failure);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_SERVES);
     fake_node_set_mode(f.cluster->nodes[1], FAKE_SERVES);
+    WAIT_FOR(&f.seen, f.seen.n_progress > 0);
+    teardown(&f);
+}
+
+/* The fake nodes send no hints, and none of the watch's timeouts expires during the test. */
+Test(watch, moves_to_a_responsive_node_while_a_keepalive_ping_is_overdue)
+{
+    struct fixture f;
+    setup_cluster(&f, 1);
+    fake_node_start_second(f.cluster);
+    setup_client(&f, (struct lapse_client_options){.endpoints = fake_endpoints(f.cluster),
+                                                   .keepalive_ms = 200,
+                                                   .keepalive_timeout_ms = 600000,
+                                                   .backoff_max_ms = 50});
+    start_watch(&f, &(struct lapse_watch_options){.progress_ms = 60000});
+    WAIT_FOR(&f.seen, f.seen.n_progress > 0);
+    struct fake_node **nodes = f.cluster->nodes;
+    size_t current = 0;
+    WAIT_FOR(&f.seen, (current = fake_node_watches(nodes[0]) == 0, fake_node_standbys(nodes[1 - current]) == 1));
+    fake_node_set_mode(nodes[current], FAKE_FROZEN);
+    fake_cluster_publish(f.cluster, 3);
+    WAIT_FOR(&f.seen, f.seen.n_events >= 3);
+    assert_dense(&f, 1, 3);
+    teardown(&f);
+}
+
+Test(watch, reconnects_within_the_retry_budget_while_its_connections_are_closed)
+{
+    enum { ATTEMPTS = 20, BURST = 7, BACKOFF_MS = 20 };
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    const int listener = socket(AF_INET, SOCK_STREAM, 0);
+    expect_eq(setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
+    expect_eq(bind(listener, (struct sockaddr *)&address, sizeof address), 0);
+    expect_eq(getsockname(listener, (struct sockaddr *)&address, &(socklen_t){sizeof address}), 0);
+    expect_eq(listen(listener, ATTEMPTS), 0);
+    char endpoint[32];
+    (void)snprintf(endpoint, sizeof endpoint, "127.0.0.1:%u", ntohs(address.sin_port));
+    struct fixture f;
+    setup_cluster(&f, 0);
+    setup_client(&f, (struct lapse_client_options){.endpoints = endpoint, .backoff_max_ms = BACKOFF_MS});
+    const int64_t started_ms = clock_boot_ms();
+    start_watch(&f, &(struct lapse_watch_options){0});
+    for (int i = 0; i < ATTEMPTS; i++)
+        expect_eq(close(accept(listener, NULL, NULL)), 0);
+    expect_geq(clock_boot_ms() - started_ms, (ATTEMPTS - BURST) * 2 * BACKOFF_MS,
+               "after the burst, each attempt waits for four backoffs, of which half may be jitter");
+    expect_eq(close(listener), 0);
+    fake_node_start(f.cluster, ntohs(address.sin_port));
     WAIT_FOR(&f.seen, f.seen.n_progress > 0);
     teardown(&f);
 }

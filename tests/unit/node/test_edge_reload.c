@@ -93,7 +93,7 @@ static void on_drained(void *arg)
 
 static void connect_client(struct client *client, const char *name)
 {
-    static const struct grpc_channel_handler handler = {on_open, on_goaway, on_close};
+    static const struct grpc_channel_handler handler = {on_open, on_goaway, on_close, NULL};
     const struct tls_options tls = {.alpn = "h2", .connect_timeout_ms = 60000, .handshake_timeout_ms = 60000};
     const struct grpc_channel_options options = {.authority = "node", .keepalive_timeout_ms = 60000};
     struct tls_identity *identity = fixture_identity(dir, name);
