@@ -639,7 +639,8 @@ const struct cli_command command_cluster_status = {
     .details =
         "For each node, SYNC is the duration of its log syncs, PAUSE the longest pause of its process in the last ten "
         "seconds, RTT its round trip to the responding node, and LAG the number of committed entries that it lacks. "
-        "The last line is a verdict that names the nodes with problems. The verdict does not affect the exit code.\n\n"
+        "The last line is a verdict that names the nodes that are unreachable, slow or lagging. The verdict does not "
+        "cover disk space, and does not affect the exit code.\n\n"
         "With --voters, the exit code is 4 if, when the timeout expires, another number of voters is connected, a "
         "voter has not caught up, or there is no leader.",
     .flags = status_flags,

@@ -99,7 +99,8 @@ const struct cli_command command_sessions = {
     .operands = "",
     .summary = "list the open sessions, with their subjects, resources and grants",
     .details = "Lists the open sessions that enforcement points have reported. The sessions of an absent point are "
-               "not listed, although they may still be open; see `lapse exposures`. You see your own sessions. "
+               "not listed, although they may still be open; see `lapse exposures`. By default, a session of a Go or "
+               "Node.js package or of a custom proxy is listed only after 5 s. You see your own sessions. "
                "Operators, auditors and approvers see all sessions.\n\n"
                "With --terminated-by, the command shows whether each tool call was terminated or only received a "
                "cancellation request, and how long after the revocation. Specify the revocation as for `lapse "
