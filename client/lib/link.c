@@ -22,6 +22,9 @@
 #define BUDGET_BACKOFFS 4
 /* Number of SYNs that a hedge sends within the connect timeout. */
 #define HEDGE_SYNS 10
+/* Time for which a closed connection waits for its node. It is short, because the node may be unresponsive, and both
+ * the retries of the connection's calls and lapse_client_free wait for the close. */
+#define LINGER_MS 50
 #define SHARE_MS_MIN 500
 #define BACKOFF_DOUBLINGS_MAX 30
 /* TCP keepalive probes detect a dead node while no call is open. They are enabled only if the client's keepalive
@@ -570,6 +573,7 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, bool is_
         /* The link tries other nodes before it gives up a connection that may recover. */
         .user_timeout_ms = (uint32_t)max_i64(link->keepalive_timeout_ms, link->connect_timeout_ms),
         .handshake_timeout_ms = limit_timeout_ms(link, 2, HANDSHAKE_TIMEOUT_MS << link->handshake_timeouts),
+        .linger_ms = LINGER_MS,
         .on_connected = on_connected,
         .arg = connection};
     struct grpc_channel_options options = {.authority = endpoint->text,

@@ -100,6 +100,8 @@ struct tls_options {
     bool owner_pings;
     /* Timeout for sending queued bytes after stream_close. With 0, only the stall timeout applies. */
     uint32_t drain_timeout_ms;
+    /* Timeout for the peer's FIN after an orderly close. 0 selects 1000, which also applies after a TLS error. */
+    uint32_t linger_ms;
     size_t send_max; /* Maximum number of queued bytes. 0 selects LIMIT_STREAM_SEND. */
     /* Maximum number of pending connections: accepted connections, including handshakes, for which the owner has not
      * yet called tls_stream_welcome. At the limit, a new connection evicts a pending one. A pending connection is

@@ -44,7 +44,7 @@ struct tls_settings {
     uint32_t handshake_timeout_ms;
     uint32_t connect_timeout_ms, syn_interval_ms, user_timeout_ms;
     uint32_t stall_timeout_ms;
-    uint32_t drain_timeout_ms;
+    uint32_t drain_timeout_ms, linger_ms;
     size_t send_max;
     uint32_t pending_max, pending_grace_ms;
     bool urgent, owner_pings;

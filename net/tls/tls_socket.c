@@ -25,6 +25,7 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
         .syn_interval_ms = options->syn_interval_ms,
         .stall_timeout_ms = or_default(options->stall_timeout_ms, STALL_TIMEOUT_MS),
         .drain_timeout_ms = options->drain_timeout_ms,
+        .linger_ms = options->linger_ms,
         .send_max = options->send_max == 0 ? LIMIT_STREAM_SEND : options->send_max,
         .pending_max = options->pending_max,
         .pending_grace_ms = or_default(options->pending_grace_ms, PENDING_GRACE_MS),

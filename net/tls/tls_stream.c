@@ -17,7 +17,7 @@
 
 #include "base/clock.h"
 
-/* Timeout for the peer's FIN after this side has sent its own. */
+/* Default timeout for the peer's FIN after this side has sent its own. */
 #define LINGER_MS 1000
 /* Maximum buffer capacity that an urgent stream keeps while its queue is empty. */
 #define KEEP_BYTES (256u * 1024)
@@ -166,7 +166,7 @@ static void send_output(struct tls_stream *stream)
                          uv_strerror(status));
 }
 
-/* Sends the final record (an alert or close_notify) and a FIN, and then waits up to LINGER_MS for the peer's FIN. */
+/* Sends the final record (an alert or close_notify) and a FIN, and then waits for the peer's FIN. */
 static void begin_lingering(struct tls_stream *stream, bool notify)
 {
     buf_free(&stream->plain);
@@ -180,7 +180,7 @@ static void begin_lingering(struct tls_stream *stream, bool notify)
     if (stream->state == TLS_CLOSED)
         return;
     stream->stall_check = stream->expiry_check = 0;
-    tls_stream_set_deadline(stream, LINGER_MS);
+    tls_stream_set_deadline(stream, notify && stream->settings.linger_ms != 0 ? stream->settings.linger_ms : LINGER_MS);
     set_reading(stream);
     if (stream->state != TLS_CLOSED && uv_shutdown(&stream->shutdown, (uv_stream_t *)&stream->tcp, on_shutdown) != 0)
         tls_stream_abort(stream, LAPSE_OK, "gone");

@@ -145,6 +145,24 @@ Test(tls_stream, incoming_data_does_not_reset_an_orderly_close)
     expect_eq(client.received, 0);
 }
 
+Test(tls_stream, an_orderly_close_waits_for_an_unresponsive_peer_for_at_most_linger_ms)
+{
+    struct end client = {0};
+    listen_as("node", NULL);
+    options.linger_ms = 50;
+    connect_as("user", NULL, &client);
+    RUN_UNTIL(client.opened && server.opened);
+    const struct tls_stream *tls = (struct tls_stream *)client.stream;
+    stream_pause_reading(server.stream, true);
+    stream_close(client.stream, NULL);
+    RUN_UNTIL(client.closed || tls->state == TLS_LINGERING);
+    expect(client.closed || tls->phase_deadline <= uv_now(&loop) + options.linger_ms);
+    RUN_UNTIL(client.closed);
+    expect_eq(client.why.code, LAPSE_OK, "%s", client.why.message);
+    stream_pause_reading(server.stream, false);
+    RUN_UNTIL(server.closed);
+}
+
 Test(tls_stream, an_error_close_drops_queued_data)
 {
     struct end client = {0};
