@@ -13,6 +13,8 @@
 #define POLL_INTERVAL_MS 200
 /* Nodes report their log indexes to each other once a second, so a round of a healthy cluster takes up to that long. */
 #define ROUND_MS 3000
+/* The responding node needs up to this time to report a voter that had just frozen as unresponsive. */
+#define DETECTION_MS 1500
 #define NODE_TIMEOUT_MS 2000u
 /* Nodes that support this feature level report their health to each other. */
 #define HEALTH_LEVEL 2u
@@ -130,11 +132,13 @@ static lapse_result check_round(struct round *round, uint64_t commit_index, cons
 lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *obstacle, struct lapse_error *error)
 {
     const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
+    const int64_t earliest_ms = clock_boot_ms() + (wanted > 1 ? DETECTION_MS : 0);
     struct round round = {0};
     CHECK(wanted != 0);
     for (;;) {
         struct lapse_cluster_status status;
         struct voters voters;
+        const bool is_conclusive = clock_boot_ms() >= earliest_ms;
         const lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
         if (!lapse_is_ok(result))
             return result;
@@ -142,7 +146,7 @@ lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *ob
         const bool is_met = lapse_is_ok(list_voters(cli, &status, wanted, &voters, obstacle)) &&
                             lapse_is_ok(check_round(&round, status.commit_index, &voters, obstacle));
         lapse_cluster_status_free(&status);
-        if (is_met || clock_boot_ms() >= until_ms)
+        if (is_met ? is_conclusive : clock_boot_ms() >= until_ms)
             return result;
         (void)usleep(POLL_INTERVAL_MS * 1000);
     }

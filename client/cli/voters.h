@@ -2,13 +2,14 @@
  *
  * Under sustained writes, no follower ever has the leader's latest entry, so the wait proceeds in rounds. A round
  * records the highest index that is known to be committed, and succeeds when every voter has synced and applied it. A
- * round that takes several seconds is restarted, because a voter may be far behind again by then. */
+ * round that takes several seconds is restarted, because a voter may be far behind again by then. An idle cluster
+ * has nothing to catch up on, so the wait also lasts until a frozen voter would have been detected. */
 #ifndef LAPSE_CLIENT_CLI_VOTERS_H
 #define LAPSE_CLIENT_CLI_VOTERS_H
 
 #include "client/cli/cli.h"
 
-/* Waits until exactly `wanted` voters are connected and have caught up, for at most --timeout. Returns an error only if
+/* Waits until exactly `wanted` voters are connected and have caught up, for at most --timeout, or 1.5 s if that is longer. Returns an error only if
  * the status cannot be read. Otherwise `obstacle` has the code LAPSE_OK, or LAPSE_UNAVAILABLE and the reason why the
  * timeout has expired. */
 lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *obstacle,

@@ -168,6 +168,7 @@ void core_health_diagnose(const struct core *core, struct diagnosis *diagnosis)
     *diagnosis = (struct diagnosis){.self = status.id,
                                     .leader = status.leader,
                                     .has_quorum = core->has_served && core_has_quorum(core),
+                                    .are_disks_full = metric_get(METRIC_DISKS_FULL) != 0,
                                     .n_members = n};
     for (uint32_t i = 0; i < n; i++) {
         struct diagnosis_member *member = &diagnosis->members[i];

@@ -140,7 +140,7 @@ static void write_verdict(struct diagnosis *diagnosis)
     const bool has_majority = diagnosis_reaches_majority(diagnosis);
     const bool is_available = has_majority && diagnosis->has_quorum && diagnosis->leader != 0;
     const int tolerated = (int)voters.healthy - (int)(voters.all / 2 + 1);
-    bool is_degraded = false;
+    bool is_degraded = diagnosis->are_disks_full;
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         is_degraded |= diagnosis->members[i].condition != MEMBER_HEALTHY;
     diagnosis->verdict[0] = '\0';
@@ -148,6 +148,8 @@ static void write_verdict(struct diagnosis *diagnosis)
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         if (diagnosis->members[i].condition != MEMBER_HEALTHY)
             append_verdict(diagnosis, "%s; ", diagnosis->members[i].problem);
+    if (diagnosis->are_disks_full)
+        append_verdict(diagnosis, "new access is rejected because of full disks; ");
     if (diagnosis->n_members == 0)
         append_verdict(diagnosis, "node %" PRIu64 " has not been added to the cluster yet", diagnosis->self);
     else if (!has_majority)

@@ -47,6 +47,7 @@ struct diagnosis_member {
 struct diagnosis {
     uint64_t self, leader;                        /* Node IDs. `leader` is 0 if there is none. */
     bool has_quorum;                              /* A quorum has recently responded to this node. */
+    bool are_disks_full;                          /* The cluster rejects new access for lack of disk space. */
     struct diagnosis_member members[LIMIT_PEERS]; /* In the order of the configuration. */
     uint32_t n_members;
     char verdict[DIAGNOSIS_VERDICT_SIZE]; /* Output: StatusResponse.verdict. */

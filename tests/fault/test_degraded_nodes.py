@@ -164,6 +164,13 @@ class DegradedNodes(unittest.TestCase):
         self.cluster.nodes[1].kill()
         self.wait_for_verdict(r"^unavailable: .*node 3 is unreachable; node 1 reaches only 1 of 3 voters$")
 
+    def test_a_voter_that_has_just_frozen_in_an_idle_cluster_does_not_count(self):
+        self.wait_for_voters()
+        self.faulty.pause()
+        self.wait_for_voters("--timeout", "2s", "--endpoints", self.healthy.endpoint, code=4)
+        self.faulty.resume()
+        self.wait_for_voters()
+
     def test_G11_a_follower_catches_up_over_a_slow_link_before_the_next_node_may_stop(self):
         self.faulty.kill()
         labels = [{"key": f"key{i}", "value": "v" * 250} for i in range(16)]

@@ -27,6 +27,14 @@ Test(diagnosis, a_busy_machine_within_the_envelope_is_healthy)
     expect_verdict(&diagnosis, "healthy: 1 failure can be tolerated");
 }
 
+Test(diagnosis, a_cluster_with_full_disks_is_not_healthy)
+{
+    struct diagnosis diagnosis = create_healthy(3);
+    diagnosis.are_disks_full = true;
+    expect_verdict(&diagnosis,
+                   "degraded: new access is rejected because of full disks; 1 further failure can be tolerated");
+}
+
 Test(diagnosis, the_cause_is_reported_instead_of_its_symptoms)
 {
     struct diagnosis diagnosis = create_healthy(3);
