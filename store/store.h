@@ -227,9 +227,9 @@ struct lifecycle_settings store_lifecycle(const struct store *store);
  * removed. */
 struct leader_preference store_preference(const struct store *store);
 /* Visits names that occur in the store, to determine whether `name` (1 to LIMIT_PRINCIPAL bytes) is known and which
- * names are similar. `kind` (enum lock_kind) selects people and workloads, resources, or enforcement points. If the store
- * has names that match `name`, at least one of them is visited. Other names may be omitted. The order is unspecified,
- * and patterns and duplicates are included. */
+ * names are similar. `kind` (enum lock_kind) selects people and workloads, resources, or enforcement points. If the
+ * store has names that match `name`, at least one of them is visited. Other names may be omitted. The order is
+ * unspecified, and patterns and duplicates are included. */
 typedef void (*store_name_cb)(void *arg, struct slice name);
 void store_each_name(const struct store *store, int kind, struct slice name, store_name_cb visit, void *arg);
 /* Returns the local domains, which determine the canonical form of people's names. They change with the events

@@ -9,9 +9,9 @@
 
 #include "client/cli/cli.h"
 
-/* Waits until exactly `wanted` voters are connected and have caught up, for at most --timeout, or 1.5 s if that is longer. Returns an error only if
- * the status cannot be read. Otherwise `obstacle` has the code LAPSE_OK, or LAPSE_UNAVAILABLE and the reason why the
- * timeout has expired. */
+/* Waits until exactly `wanted` voters are connected and have caught up, for at most --timeout, or 1.5 s if that is
+ * longer. Returns an error only if the status cannot be read. Otherwise `obstacle` has the code LAPSE_OK, or
+ * LAPSE_UNAVAILABLE and the reason why the timeout has expired. */
 lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *obstacle,
                          struct lapse_error *error) LAPSE_MUST_USE;
 

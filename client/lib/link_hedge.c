@@ -25,8 +25,8 @@ static struct link_connection *find_hedge(const struct link *link, const struct 
 }
 
 /* Returns whether an attempt at this endpoint can start now. A guard also tries the endpoint of its current connection,
- * because a new connection does not wait for TCP's retransmission backoff. It has only one attempt at each node, where a
- * delayed registration would replace the successful one. */
+ * because a new connection does not wait for TCP's retransmission backoff. It has only one attempt at each node, where
+ * a delayed registration would replace the successful one. */
 static bool can_attempt(struct link *link, const struct endpoint *endpoint)
 {
     const struct link_connection *hedge = find_hedge(link, endpoint), *other;
@@ -82,8 +82,8 @@ static void on_interval(uv_timer_t *timer)
         return;
     }
     CHECK(uv_timer_start(timer, on_interval, link_jitter_ms(link->hedging.interval_ms) + 1, 0) == 0);
-    /* After its backoff or a membership poll, the link tries the next endpoint itself. It also has no current connection
-     * while a guard's stream continues after a GOAWAY. */
+    /* After its backoff or a membership poll, the link tries the next endpoint itself. It also has no current
+     * connection while a guard's stream continues after a GOAWAY. */
     if (link->current != NULL || (!link->pausing && !link_needs_poll(link)))
         start_attempt(link);
 }

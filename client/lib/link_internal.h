@@ -38,8 +38,8 @@ struct link_connection {
     struct endpoint *endpoint;
     struct grpc_channel *channel;
     uint32_t calls;
-    /* The connection gets no new calls. A connection that is not retired, current, standby, a hedge or a poll is a scout, which
-     * measures the distance to a node. */
+    /* The connection gets no new calls. A connection that is not retired, current, standby, a hedge or a poll is a
+     * scout, which measures the distance to a node. */
     bool retired;
     bool closing;
     /* The connection only requests the membership. It never becomes the current connection or measures a distance. */

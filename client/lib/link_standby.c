@@ -9,8 +9,8 @@
  *     client replace its standby connection, because one fault may have broken both connections.
  *   - The current connection fails.
  *
- * In a cluster of five nodes, the standby node may fail together with the current one. A plain client therefore hedges a
- * slow standby handshake (link_hedge.c), and uses a short keepalive on the standby connection.
+ * In a cluster of five nodes, the standby node may fail together with the current one. A plain client therefore hedges
+ * a slow standby handshake (link_hedge.c), and uses a short keepalive on the standby connection.
  *
  * A node that is only slow causes no hint, so an overloaded cluster does not receive each call twice. */
 #include "client/lib/link_internal.h"

@@ -501,8 +501,8 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     client_process_queue(client);
 }
 
-/* Reports a stale watch, and cancels the stream if the watch stays stale or no message has arrived within the timeout. A frozen node cannot
- * close the stream itself, and a proxy in front of it may keep the connection alive. */
+/* Reports a stale watch, and cancels the stream if the watch stays stale or no message has arrived within the timeout.
+ * A frozen node cannot close the stream itself, and a proxy in front of it may keep the connection alive. */
 static void check_timeouts(uv_timer_t *timer)
 {
     struct lapse_watch *watch = timer->data;

@@ -3,7 +3,8 @@
  * fails. The first socket that connects becomes the stream's socket, and the others are closed.
  *
  * The stream's phase deadline is the only timer. It ends the wait for the resolver, starts the next attempt or a
- * duplicate (tls_options.syn_interval_ms), and finally fails the stream when the last attempt has had the full connect timeout. */
+ * duplicate (tls_options.syn_interval_ms), and finally fails the stream when the last attempt has had the full connect
+ * timeout. */
 #include "net/tls/tls_internal.h"
 
 #include <errno.h>

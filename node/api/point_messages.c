@@ -228,8 +228,8 @@ static void advance_sync(struct point_stream *stream)
     }
 }
 
-/* Renews the lease for a ping, or defers the ping. If the edge can renew the lease itself (the renewal gate is open), no
- * revocation waits for the revision that the ping confirms, so the core is not notified. */
+/* Renews the lease for a ping, or defers the ping. If the edge can renew the lease itself (the renewal gate is open),
+ * no revocation waits for the revision that the ping confirms, so the core is not notified. */
 static void renew_lease(struct point_stream *stream, uint64_t sequence, uint64_t confirmed)
 {
     if (stream->sync.state != POINT_SYNC_COMPLETE) {

@@ -25,8 +25,8 @@ static void schedule_report(struct lease_node *node, int64_t due_us)
         node->cut_due_us = due_us;
 }
 
-/* Returns the longest lag at which the point gets a renewal. Points may ping only three times per lease, and the response waits
- * behind the same events, so a renewal after a longer lag would expire before the next one arrives. */
+/* Returns the longest lag at which the point gets a renewal. Points may ping only three times per lease, and the
+ * response waits behind the same events, so a renewal after a longer lag would expire before the next one arrives. */
 static int64_t lag_us_max(const struct lease_entry *entry)
 {
     return entry->lease_ms * 1000ll / 3;

@@ -173,7 +173,8 @@ static enum command_needs classify_command(const struct store *store, const stru
     case COMMAND_UPDATE_SCIM_MEMBERS:
         return command->update_scim_members.add ? NEEDS_DISK_AND_MEMORY : NEEDS_NOTHING;
     case COMMAND_SET_ROLES:
-    case COMMAND_SET_ROLE_EXPIRY: /* Existing roles can be recertified, so that a full disk does not make them expire. */
+    case COMMAND_SET_ROLE_EXPIRY:
+        /* Existing roles can be recertified, so that a full disk does not make them expire. */
         return adds_roles(store, command) ? NEEDS_DISK_AND_MEMORY : NEEDS_NOTHING;
     case COMMAND_APPLY_CHANGES:
         return classify_changes(store, command);

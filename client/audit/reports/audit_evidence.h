@@ -4,8 +4,9 @@
  *   records --evidence_add--> evidence --evidence_document--> JSON --evidence_layout--> text or HTML
  *
  * The document (lapse-audit(5)) has the members "grant" (its last state), "policy", "approvals", "sessions",
- * "summarized_sessions", "uses", "use", "enforcement" (with the receipts), "exposures", "review", "timeline", "checks" (which evidence is present or
- * missing), "complete" and "proof". It also has "task" if the grant started a task (task_timeline.h). */
+ * "summarized_sessions", "uses", "use", "enforcement" (with the receipts), "exposures", "review", "timeline", "checks"
+ * (which evidence is present or missing), "complete" and "proof". It also has "task" if the grant started a task
+ * (task_timeline.h). */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_H
 

@@ -5,7 +5,8 @@
  *
  * A node responds only after the leader has admitted the point, so the guard never leaves its stream for a node that is
  * frozen or has no quorum. The connection of the previous stream stays open until the lease is renewed. For the lease
- * protocol, a hedge is an ordinary reconnect: the leader bounds a point's lease over all nodes that have admitted it. */
+ * protocol, a hedge is an ordinary reconnect: the leader bounds a point's lease over all nodes that have admitted
+ * it. */
 #include "base/check.h"
 #include "client/lib/guard/guard_internal.h"
 

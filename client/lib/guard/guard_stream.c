@@ -309,7 +309,8 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
     struct guard_stream *stream = &guard->stream;
     if (pong->revision != 0)
         handle_progress(guard, message, pong->revision);
-    /* The pong for a ping that is older than a lease renews nothing, and would overestimate cluster time by that age. */
+    /* The pong for a ping that is older than a lease renews nothing, and would overestimate cluster time by that
+     * age. */
     const uint64_t slot = pong->sequence % GUARD_PINGS;
     if (stream->fault.code != LAPSE_OK || guard->state.pings[slot].sequence != pong->sequence ||
         stream->last_contact_us - guard->state.pings[slot].sent_us > lease_us(guard))

@@ -275,9 +275,9 @@ struct lapse_watch_callbacks {
  * must stay valid until on_end. Release `*watch` with lapse_watch_stop. This function may be called from a callback.
  *
  * The watch moves to another node when its node has no quorum, lags by more than 2 s, fails the keepalive, or sends no
- * message for three times `progress_ms`, and when the watch stays stale for 2 s. It resumes after the last delivered event, so no event is lost or duplicated.
- * If the cluster no longer has those events, on_resync and a snapshot follow. on_status reports each such failure, and
- * also RESOURCE_EXHAUSTED, after which the watch retries.
+ * message for three times `progress_ms`, and when the watch stays stale for 2 s. It resumes after the last delivered
+ * event, so no event is lost or duplicated. If the cluster no longer has those events, on_resync and a snapshot follow.
+ * on_status reports each such failure, and also RESOURCE_EXHAUSTED, after which the watch retries.
  *
  * Errors: INVALID_ARGUMENT for invalid options, and CANCELLED if the client is being freed. No callback runs then. */
 lapse_result lapse_watch_start(struct lapse_client *client, const struct lapse_watch_options *options,

@@ -254,7 +254,11 @@ void availability_run(void *unused)
         *end++ = thread_spawn(revoke_batch, NULL);
     if (feature_is_enabled(WITH_SUSTAINED_LOAD)) {
         thread_sleep(sim_chance(50) ? 0 : 3 * SECOND); /* The load begins before or after the points are ready. */
-        run_requesters(revoke_steadily, (uint32_t)sim_spread(16, REQUESTERS * CALLS_PER_REQUESTER));
+        /* A large batch scales the event buffer down (cluster.c). At half of the maximum load, that buffer holds about
+         * two seconds of events, which is less than a snapshot takes on a slow link, but more than one slice does. */
+        const uint32_t n_max = REQUESTERS * CALLS_PER_REQUESTER;
+        run_requesters(revoke_steadily,
+                       feature_is_enabled(WITH_LARGE_BATCH) ? n_max / 2 : (uint32_t)sim_spread(16, n_max));
     }
     while (end > threads)
         thread_join(*--end);

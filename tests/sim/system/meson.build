@@ -78,7 +78,7 @@ system_breaks = {
   'activation': short_runs,
   'early-move': synchronizing_runs,
   'early-evidence': synchronizing_runs,
-  'snapshot-events': ['--first', '200105', '--with', 'large-batch,sustained-load,distant-points'],
+  'snapshot-events': ['--with', 'large-batch,sustained-load,distant-points'],
   'pacing': ['--with', 'large-batch,distant-points'],
   'ack': short_runs,
   'move': [short_runs, '--with', 'false-hints', '--without', 'faults'],

@@ -1,9 +1,9 @@
 /* Simulated connections behind the interface of net/tls/tls.h, whose functions network.c defines.
  *
  * A connection behaves like TCP: bytes arrive in order and in arbitrary pieces, wait during a partition, and are lost
- * only together with the connection. Retransmissions back off exponentially. Timeouts, resets and refusals follow struct tls_options. There is no encryption;
- * the path of a certificate file is taken as the principal that the certificate would name. For a login, the path
- * of the key file is the key in the format of OPENSSL_buf2hexstr. */
+ * only together with the connection. Retransmissions back off exponentially. Timeouts, resets and refusals follow
+ * struct tls_options. There is no encryption; the path of a certificate file is taken as the principal that the
+ * certificate would name. For a login, the path of the key file is the key in the format of OPENSSL_buf2hexstr. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_RUNTIME_NETWORK_H
 #define LAPSE_TESTS_SIM_SYSTEM_RUNTIME_NETWORK_H
 
