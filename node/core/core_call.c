@@ -523,6 +523,8 @@ static void refuse_without_quorum(struct core_call *call)
         why = "this node's disk is stalled: use another node";
     else if (has_leader(call))
         why = "timeout: no quorum responded. Retry, or check `lapse cluster status`";
+    else if (call->core->closing) /* The connections to the other nodes are already freed. */
+        why = "this node is stopping: use another node";
     else if (reaches_majority(call->core))
         why = "no leader yet, although this node reaches more than half of the nodes. Retry, or check `lapse cluster "
               "status` for slow disks, pauses and network problems";
