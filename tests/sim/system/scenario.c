@@ -1,5 +1,6 @@
 #include "tests/sim/system/scenario.h"
 
+#include "client/lib/guard/guard_internal.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/commands.h"
@@ -112,6 +113,14 @@ static void check_point_recovered(struct lapse_client *operator, struct lapse_cl
         oracle_report(RECOVERY, "a revocation at %s returned %s", point->id, lapse_code_name(code));
 }
 
+static bool has_uncommitted_reports(void)
+{
+    for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
+        if (instance_has_guard(point->instance) && point->instance->guard->sessions.n_reports > 0)
+            return true;
+    return false;
+}
+
 static void check_recovery(struct lapse_client *operator)
 {
     sim_trace("all faults are over");
@@ -128,6 +137,9 @@ static void check_recovery(struct lapse_client *operator)
     struct lapse_client *requester = cluster_connect(BYSTANDER, NULL);
     for (uint32_t i = 0; i < world.n_points; i++)
         check_point_recovered(operator, requester, &world.points[i]);
+    /* The released sessions are reported a few at a time. The audit check fails if a report is never committed. */
+    for (const int64_t until_us = sim_now_us() + RECOVERY_US; has_uncommitted_reports() && sim_now_us() < until_us;)
+        thread_sleep(10 * MILLISECOND);
     wait_until(cluster_has_converged, 0, "all nodes have applied the history");
     wait_until(history_subscriber_has_caught_up, 0, "the subscriber has received the history");
     oracle_check_audit(operator);
