@@ -411,8 +411,21 @@ static void raise_term_of_sole_voter(struct consensus *core)
     consensus_persist_vote(core, raft->current_term, raft->voted_for);
 }
 
+/* libraft counts a pause of this process as silence of the other nodes, so a leader would step down, and a follower
+ * would campaign, before it has read the frames that arrived meanwhile. After a pause, a third of the election timeout
+ * therefore remains. A node with a leader ticks at least twice per election timeout, so a longer gap is a pause. */
+static void allow_for_pause(struct consensus *core, int64_t now_ms)
+{
+    const int64_t elapsed_ms_max = core->raft.election_timeout * 2 / 3;
+    if (now_ms - core->ticked_ms > elapsed_ms_max && consensus_leader(core) != 0 &&
+        now_ms - (int64_t)core->raft.election_timer_start > elapsed_ms_max)
+        core->raft.election_timer_start = (raft_time)(now_ms - elapsed_ms_max);
+    core->ticked_ms = now_ms;
+}
+
 lapse_result consensus_tick(struct consensus *core, int64_t now_ms, struct lapse_error *error)
 {
+    allow_for_pause(core, now_ms);
     if (now_ms < timeout_due_ms(core) || consensus_defer_timeout(core, now_ms))
         return lapse_ok();
     raise_term_of_sole_voter(core);

@@ -71,6 +71,7 @@ struct consensus {
     uint64_t members_committed_index, members_uncommitted_index; /* The indexes that `members` reflects. */
     uint64_t commit;
     int64_t quiet_until_ms;
+    int64_t ticked_ms;         /* Time of the latest consensus_tick. */
     uint64_t led_term, led_by; /* The latest term in which a leader sent entries, and that leader. */
     int64_t responded_ms;      /* Time at which this node last sent an APPEND_RESULT. */
     struct election election;

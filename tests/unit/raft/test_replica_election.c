@@ -80,6 +80,22 @@ Test(replica_election, a_busy_leader_with_slow_followers_does_not_step_down)
     fixture_free(fixture);
 }
 
+Test(replica_election, a_node_reads_the_waiting_frames_before_it_times_out_after_its_own_pause)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    fixture->way_us = 3000;
+    fixture_start_all(fixture);
+    struct fixture_node *leader = fixture_leader(fixture);
+    for (int64_t running_ms = 100; running_ms < 120; running_ms++) {
+        fixture_run(fixture, running_ms);
+        fixture->now_us += 400000;
+        fixture_run(fixture, 1);
+        for (const struct fixture_node *node = fixture->nodes; node < fixture->nodes + fixture->n; node++)
+            expect_eq(fixture_status(node).leader, leader->id);
+    }
+    fixture_free(fixture);
+}
+
 /* Kills the leader, holds the disk of the first candidate, and returns that candidate once it has received a vote. */
 static struct fixture_node *campaign_without_disk(struct fixture *fixture)
 {

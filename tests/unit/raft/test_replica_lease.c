@@ -148,8 +148,8 @@ Test(replica_lease, a_leadership_lost_before_the_flush_ends_the_write)
     leader->cut_off = true;
     write_own(leader, &own);
     /* No peer responds for longer than a leader may keep its role. */
-    for (int i = 0; i < 5; i++) {
-        fixture->now_us += 200000;
+    for (int i = 0; i < 20; i++) {
+        fixture->now_us += 50000;
         replica_tick(leader->replica);
     }
     expect_neq(fixture_status(leader).state, REPLICA_LEADER);
