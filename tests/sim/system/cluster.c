@@ -134,8 +134,9 @@ static void draw_config(void)
     config->audit_reserve_bytes = 0;
     if (features_have_any(ALL_CONDITIONS))
         config->segment_bytes = 8u << 20; /* Each new segment costs several syncs. */
-    /* The batch is far below a million grants, so the event buffer is scaled down to overflow during a snapshot. */
-    if (feature_is_enabled(WITH_LARGE_BATCH))
+    /* The batch is far below a million grants, so the event buffer is scaled down to overflow during a snapshot.
+     * Without the load, it holds the whole batch, so that a point cannot skip the batch by loading a new snapshot. */
+    if (feature_is_enabled(WITH_LARGE_BATCH) && feature_is_enabled(WITH_SUSTAINED_LOAD))
         config->ring_events = 4096;
     if (feature_is_enabled(WITH_SNAPSHOTS)) {
         config->snapshot_bytes = (uint64_t)sim_spread(1000, 16000);
