@@ -380,9 +380,10 @@ Test(liveness, one_stalled_loop_fails_the_check_until_it_runs_again)
 {
     char line[LIVENESS_LINE_SIZE];
     pthread_t thread;
+    int64_t edge_ms = 5000;
     expect(liveness_check(1000, line));
     liveness_record("core", 1000);
-    expect_eq(pthread_create(&thread, NULL, record_one_iteration, &(int64_t){5000}), 0);
+    expect_eq(pthread_create(&thread, NULL, record_one_iteration, &edge_ms), 0);
     expect_eq(pthread_join(thread, NULL), 0);
     expect(liveness_check(1000 + LIVENESS_TIMEOUT_MS - 1, line));
     expect_not(liveness_check(1000 + LIVENESS_TIMEOUT_MS, line));
