@@ -51,11 +51,7 @@ static bool reaches_majority(const struct lapse_cluster_status *status)
 static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may_be_member)
 {
     const struct cli *cli = checkup->cli;
-    const struct lapse_client_options options = {.endpoints = endpoint,
-                                                 .certificate = cli_text(cli, "cert"),
-                                                 .key = cli_text(cli, "key"),
-                                                 .ca_file = cli_text(cli, "ca"),
-                                                 .fixed_endpoints = true};
+    const struct lapse_client_options options = cli_node_options(cli, endpoint);
     struct checkup_node node = {0};
     struct lapse_found me;
     struct lapse_error error;

@@ -138,6 +138,9 @@ struct membership;
 void cli_load_membership(struct cli *cli, struct membership *membership);
 /* Returns whether `endpoint` is one of the configured endpoints. */
 bool cli_is_seed(const struct cli *cli, const char *endpoint);
+/* Returns the options of a client that uses the command's credentials and connects only to `endpoint`. The options
+ * borrow their strings from `cli` and `endpoint`. */
+struct lapse_client_options cli_node_options(const struct cli *cli, const char *endpoint);
 /* Closes the connection, if there is one. Call it before a fork and before exiting. */
 void cli_disconnect(struct cli *cli);
 /* Calls `run`, with a connection if the command needs the cluster. Returns an exit code. */

@@ -103,6 +103,15 @@ bool cli_is_seed(const struct cli *cli, const char *endpoint)
     return false;
 }
 
+struct lapse_client_options cli_node_options(const struct cli *cli, const char *endpoint)
+{
+    return (struct lapse_client_options){.endpoints = endpoint,
+                                         .certificate = cli_text(cli, "cert"),
+                                         .key = cli_text(cli, "key"),
+                                         .ca_file = cli_text(cli, "ca"),
+                                         .fixed_endpoints = true};
+}
+
 int cli_connect(struct cli *cli)
 {
     const struct lapse_client_options options = {.endpoints = cli_text(cli, "endpoints"),

@@ -13,11 +13,7 @@
  * failure. */
 static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try_issuer_args *args)
 {
-    const struct lapse_client_options options = {.endpoints = endpoint,
-                                                 .certificate = cli_text(cli, "cert"),
-                                                 .key = cli_text(cli, "key"),
-                                                 .ca_file = cli_text(cli, "ca"),
-                                                 .fixed_endpoints = true};
+    const struct lapse_client_options options = cli_node_options(cli, endpoint);
     struct lapse_client *client = NULL;
     struct lapse_issuer_trial trial = {.error = ""};
     struct lapse_error error;

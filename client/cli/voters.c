@@ -41,11 +41,7 @@ static bool serves_quorum_read(struct lapse_client *client)
 static void query_log_index(const struct cli *cli, const char *endpoint, const struct lapse_cluster_status *cluster,
                             struct voters *voters)
 {
-    const struct lapse_client_options options = {.endpoints = endpoint,
-                                                 .certificate = cli_text(cli, "cert"),
-                                                 .key = cli_text(cli, "key"),
-                                                 .ca_file = cli_text(cli, "ca"),
-                                                 .fixed_endpoints = true};
+    const struct lapse_client_options options = cli_node_options(cli, endpoint);
     struct lapse_client *client = NULL;
     struct lapse_cluster_status status;
     if (lapse_is_ok(lapse_client_new(&options, &client, NULL)) && serves_quorum_read(client) &&

@@ -58,11 +58,7 @@ static lapse_result query_node(struct cli *cli, struct inquiry *inquiry, const c
 {
     struct asked *asked = &inquiry->asked[inquiry->n++];
     asked->inquiry = inquiry;
-    const struct lapse_client_options options = {.endpoints = endpoint,
-                                                 .certificate = cli_text(cli, "cert"),
-                                                 .key = cli_text(cli, "key"),
-                                                 .ca_file = cli_text(cli, "ca"),
-                                                 .fixed_endpoints = true};
+    const struct lapse_client_options options = cli_node_options(cli, endpoint);
     lapse_result result = lapse_client_new(&options, &asked->client, error);
     return lapse_is_ok(result)
                ? lapse_explain_async(asked->client, args, cli->timeout_ms, on_response, asked, NULL, error)
