@@ -165,9 +165,19 @@ static bool is_out_of_scope(const struct command_run *command, struct slice scop
     return has_resource && !scope_overlaps(scope, slice_str(command->grant->resource));
 }
 
+/* Returns whether the exposure lists a grant of availability.c. Those grants are for all resources. */
+static bool lists_load_grant(const struct exposure *exposure)
+{
+    struct exposed_grant exposed;
+    for (struct slice rest = exposure->grants; exposed_grant_next(&rest, &exposed);)
+        if (availability_owns_subject(exposed.subject))
+            return true;
+    return false;
+}
+
 static bool is_related(const struct command_run *command, const struct known_exposure *known)
 {
-    if (known->opened.widened)
+    if (known->opened.widened || (command->coverage == COVERS_RESOURCE && lists_load_grant(&known->opened)))
         return !is_out_of_scope(command, known->opened.scope);
     if (known->session != NULL && (command->coverage == COVERS_LOGIN || command->coverage == COVERS_RESOURCE))
         return command_covers_access(command, known->session->access);
