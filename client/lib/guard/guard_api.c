@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/guard/deferred_sessions.h"
+#include "client/lib/guard/wide_sessions.h"
 #include "client/lib/guard/ending_times.h"
 #include "client/lib/guard/guard_internal.h"
 #include "proto/grant/identifiers.h"
@@ -83,8 +84,9 @@ lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revis
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result start_session(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
-                                  struct grant_id named, uint32_t delay_ms, struct lapse_guard_decision *decision,
-                                  struct lapse_guard_session **out, struct lapse_error *error)
+                                  struct grant_id named, uint32_t delay_ms, bool is_wide,
+                                  struct lapse_guard_decision *decision, struct lapse_guard_session **out,
+                                  struct lapse_error *error)
 {
     struct guard_canonical_query question;
     struct lapse_guard_decision decided;
@@ -106,6 +108,8 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
                                strcmp(decided.verdict, "BAD_VALUE") != 0;
     if (decided.permit || adopts_denied) {
         const struct session_time now = guard_session_time(guard);
+        if (is_wide)
+            question.query.resource = slice_of(entry->text + entry->subject_len, entry->resource_len);
         struct session_terms terms = {.query = &question.query,
                                       .description = options->description == NULL ? "" : options->description,
                                       .data = options->data,
@@ -136,9 +140,9 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
     return lapse_ok();
 }
 
-lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
-                                          uint32_t delay_ms, struct lapse_guard_decision *decision,
-                                          struct lapse_guard_session **session, struct lapse_error *error)
+static lapse_result begin_session(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                  uint32_t delay_ms, bool is_wide, struct lapse_guard_decision *decision,
+                                  struct lapse_guard_session **session, struct lapse_error *error)
 {
     struct grant_id grant = {{0}};
     lapse_result result = guard_may_call(guard, false, error);
@@ -157,7 +161,7 @@ lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struc
         return result;
     pthread_mutex_lock(&guard->lock);
     const int64_t due_ms = guard_sessions_due_ms(&guard->sessions), record_check_us = guard->sessions.record_check_us;
-    result = start_session(guard, options, grant, delay_ms, decision, session, error);
+    result = start_session(guard, options, grant, delay_ms, is_wide, decision, session, error);
     const bool sooner =
         guard_sessions_due_ms(&guard->sessions) < due_ms || guard->sessions.record_check_us < record_check_us;
     pthread_mutex_unlock(&guard->lock);
@@ -175,7 +179,22 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
                                        struct lapse_guard_decision *decision, struct lapse_guard_session **session,
                                        struct lapse_error *error)
 {
-    return guard_session_begin_deferred(guard, options, 0, decision, session, error);
+    return begin_session(guard, options, 0, false, decision, session, error);
+}
+
+lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                          uint32_t delay_ms, struct lapse_guard_decision *decision,
+                                          struct lapse_guard_session **session, struct lapse_error *error)
+{
+    return begin_session(guard, options, delay_ms, false, decision, session, error);
+}
+
+lapse_result guard_session_begin_wide(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                      struct lapse_guard_decision *decision, struct lapse_guard_session **session,
+                                      struct lapse_error *error)
+{
+    CHECK(options->pinned && !options->adopts);
+    return begin_session(guard, options, 0, true, decision, session, error);
 }
 
 void guard_session_record(struct lapse_guard_session *session)

@@ -1,0 +1,13 @@
+/* Wide sessions: one session represents any number of accesses under one grant, whatever their resources. */
+#ifndef LAPSE_CLIENT_LIB_GUARD_WIDE_SESSIONS_H
+#define LAPSE_CLIENT_LIB_GUARD_WIDE_SESSIONS_H
+
+#include "client/lib/include/lapse_guard.h"
+
+/* Like lapse_guard_session_begin, but the session's resource is that of its grant, which may be a subtree. A lock on
+ * any resource in the subtree terminates the session. `options->pinned` must be set, and `options->adopts` must not. */
+lapse_result guard_session_begin_wide(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                      struct lapse_guard_decision *decision, struct lapse_guard_session **session,
+                                      struct lapse_error *error) LAPSE_MUST_USE;
+
+#endif
