@@ -50,7 +50,8 @@ struct web {
 
 /* --- files -------------------------------------------------------------------------------------------------------- */
 
-/* Writes the agent's configuration. Every request except a download maps to item 0, whose grant is active. */
+/* Writes the agent's configuration. Every request except a download maps to item 0, whose grant is active. The direct
+ * requests have no client connection, so they are untracked. */
 static lapse_result agent_config(const struct web *web, struct lapse_error *error)
 {
     struct cluster_user user;
@@ -60,14 +61,14 @@ static lapse_result agent_config(const struct web *web, struct lapse_error *erro
     cluster_user(web->bench->system, "proxy1", 0, &user);
     cluster_item_subject(0, subject);
     cluster_item_resource(0, resource);
-    lapse_result result =
-        buf_printf(&text,
-                   "[cluster]\nendpoints = %s\ncertificate = %s\nkey = %s\nca-file = %s\n"
-                   "[point]\nid = bench-agent\nscope = " CLUSTER_RESOURCES
-                   "*\n[http]\nlisten = 127.0.0.1:%u\nproxy = nginx\n[log]\nlevel = warn\n"
-                   "[connections]\nports = %u\n" DOWNLOADS_MAP "[map all]\nsubject = %s\nresource = %s\naction = %s\n",
-                   user.endpoints, user.certificate, user.key, user.ca_file, web->ports[PORT_AGENT],
-                   web->ports[PORT_CHECKED], subject, resource, CLUSTER_ACTION);
+    lapse_result result = buf_printf(&text,
+                                     "[cluster]\nendpoints = %s\ncertificate = %s\nkey = %s\nca-file = %s\n"
+                                     "[point]\nid = bench-agent\nscope = " CLUSTER_RESOURCES
+                                     "*\n[http]\nlisten = 127.0.0.1:%u\nproxy = nginx\n[log]\nlevel = warn\n"
+                                     "[connections]\nports = %u\nallow-untracked = yes\n" DOWNLOADS_MAP
+                                     "[map all]\nsubject = %s\nresource = %s\naction = %s\n",
+                                     user.endpoints, user.certificate, user.key, user.ca_file, web->ports[PORT_AGENT],
+                                     web->ports[PORT_CHECKED], subject, resource, CLUSTER_ACTION);
     if (lapse_is_ok(result))
         result = file_write(web->dir, "agent.conf", buf_slice(&text), error);
     buf_free(&text);

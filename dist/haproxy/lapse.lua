@@ -27,10 +27,12 @@ local function add(headers, name, value)
   end
 end
 
--- Describes HAProxy's connection with the client, which the agent closes when the access ends.
+-- Describes HAProxy's own socket, which the agent closes when the access ends. Unlike src and dst, these addresses are
+-- not affected by accept-proxy. An HTTP/1 client can claim a later version, but gains nothing: the agent then assumes
+-- that earlier requests are still in progress, or denies the request.
 local function connection(txn)
   local f = txn.sf
-  return table.concat({ f:src(), f:src_port(), f:dst(), f:dst_port(), "HTTP/" .. f:req_ver() }, " ")
+  return table.concat({ f:fc_src(), f:fc_src_port(), f:fc_dst(), f:fc_dst_port(), "HTTP/" .. f:req_ver() }, " ")
 end
 
 -- Returns false if a header contains a control character. HAProxy accepts a NUL in a header and routes by the full

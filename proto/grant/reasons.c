@@ -52,6 +52,8 @@ static const struct reason {
      "Try again. One use of the grant may have been consumed."},
     {"NO_CONNECTION", "the enforcement point rejects this connection, because it could not close it on revocation",
      CHECK_POINT_LOG},
+    {"UNTRACKED", "the enforcement point cannot track this connection, so it could not close it on revocation",
+     "Ask an operator to check the enforcement point's log and its setting connections.ports."},
     {"SESSION_REFUSED", "the enforcement point rejects this session, because it could not terminate it on revocation",
      CHECK_POINT_LOG},
     {"OTHER", "the enforcement point denied access", EXPLAIN_DENIAL},

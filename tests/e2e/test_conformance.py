@@ -124,8 +124,9 @@ def encode_http1(line, headers):
     return "\r\n".join([line, *(f"{name}: {value}" for name, value in headers), "", ""]).encode("latin1")
 
 
-def encode_http2(method, path, headers):
-    """Returns a connection preface and one request. The fields are HPACK literals of less than 127 bytes."""
+def encode_http2(method, path, headers, stream=1):
+    """Returns one request, after a connection preface if it is the first. The fields are HPACK literals of less than
+    127 bytes."""
 
     def frame(kind, flags, stream, payload=b""):
         return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
@@ -140,9 +141,8 @@ def encode_http2(method, path, headers):
         bytes([0, len(name)]) + name.lower().encode() + bytes([len(value)]) + value.encode("latin1")
         for name, value in fields
     )
-    return (
-        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0) + frame(HEADERS, END_HEADERS_AND_STREAM, 1, block)
-    )
+    preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0) if stream == 1 else b""
+    return preface + frame(HEADERS, END_HEADERS_AND_STREAM, stream, block)
 
 
 def read_http1_response(file):
@@ -381,6 +381,33 @@ class Conformance:
 
     def test_a_revocation_succeeds_only_if_the_streams_are_closed(self):
         self.revoke_open_streams(lambda: None)
+
+    def open_multiplexed_streams(self, *paths):
+        """Opens event streams on one HTTP/2 connection. Returns the client's socket, and the application's socket for
+        the first stream."""
+        client, servers = self.enterContext(self.connect(self.proxy.h2_port)), []
+        for index, path in enumerate(paths):
+            headers = [(":authority", "wiki.example"), *user("dev1").items()]
+            client.sendall(encode_http2("GET", path, headers, stream=2 * index + 1))
+            servers.append(self.enterContext(self.application.streams.get(timeout=harness.WAIT_TIMEOUT_S)))
+        return client, servers[0]
+
+    def test_a_resource_lock_succeeds_only_if_it_closes_a_multiplexed_stream(self):
+        base = f"/stream/{next(self.numbers)}"
+        grant = self.proxy.grant(f"{base}/*")
+        locked = self.open_multiplexed_streams(f"{base}/payroll", f"{base}/menu", f"{base}/news")
+        bystander = self.open_multiplexed_streams(f"{base}/menu", f"{base}/news")
+        closes = self.proxy.closes_streams
+        self.cluster.lapse(
+            "operator",
+            *("lock", "resource", grant.resource.replace("*", "payroll"), "--reason", "leak"),
+            *(["--wait"] if closes else []),
+            code=0 if closes else EXIT_NOT_ENDED,
+        )
+        for (client, server), is_open in (locked, not closes), (bystander, True):
+            with contextlib.suppress(ConnectionError):
+                server.sendall(b"data: after\n\n")
+            self.assertEqual(receives(client, b"after"), is_open)
 
     def test_a_revocation_succeeds_only_if_the_streams_are_closed_after_the_leader_is_killed(self):
         leader = self.cluster.leader()

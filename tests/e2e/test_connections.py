@@ -5,6 +5,7 @@ The agent closes the client's TCP connection, so a proxy needs only the shipped 
 the test exits with 77."""
 
 import itertools
+import json
 import signal
 import socket
 import subprocess
@@ -23,6 +24,7 @@ JSON = {"Content-Type": "application/json"}
 WAITED = {"wait": 2}  # The value 2 waits for the outcome ENFORCED.
 PIECE = b"x" * 1000
 PIECE_S = 0.002
+EXACT_TIES_PER_CONNECTION = 1024  # LIMIT_AGENT_EXACT_TIES_PER_CONNECTION
 
 
 class Application:
@@ -89,7 +91,7 @@ class Client:
     """One TCP connection to a proxy."""
 
     def __init__(self, port, name="dev1"):
-        self.name = name
+        self.name, self.version = name, "HTTP/1.1"
         self.socket = socket.create_connection(("127.0.0.1", port))
         self.socket.settimeout(harness.WAIT_TIMEOUT_S)
         self.last = None  # The time at which the last byte was transferred.
@@ -99,7 +101,7 @@ class Client:
         self.socket.sendall(
             "\r\n".join(
                 [
-                    f"{method} {path} HTTP/1.1",
+                    f"{method} {path} {self.version}",
                     "Host: x",
                     f"Authorization: {user(self.name)['Authorization']}",
                     *more,
@@ -164,7 +166,7 @@ class ConnectionsTest(unittest.TestCase):
         cls.dir = cls.cluster.dir
         cls.dir.chmod(0o755)  # The nginx worker runs as another user.
         cls.application = Application()
-        cls.agent_port, cls.nginx_port, cls.haproxy_port = free_ports(3)
+        cls.agent_port, cls.nginx_port, cls.haproxy_port, cls.accept_proxy_port, cls.unlisted_port = free_ports(5)
         cls.agent = Process("agent", cls.dir, LAPSE, "agent", "--config", cls.write_agent_config()).start()
         cls.nginx = Process(
             "nginx", cls.dir, "nginx", "-p", cls.dir, "-e", cls.dir / "nginx-error.log", "-c", cls.write_nginx_config()
@@ -175,7 +177,7 @@ class ConnectionsTest(unittest.TestCase):
         cls.wait_deciding()
 
     @classmethod
-    def write_agent_config(cls, name="agent", point="web1", port=None):
+    def write_agent_config(cls, name="agent", point="web1", port=None, settings=""):
         certificate, key, ca = cls.cluster.pki.files("proxy1")
         path = cls.dir / f"{name}.conf"
         path.write_text(
@@ -193,7 +195,8 @@ state-directory = {cls.dir / name}
 listen = 127.0.0.1:{port or cls.agent_port}
 proxy = haproxy
 [connections]
-ports = {cls.nginx_port}, {cls.haproxy_port}
+ports = {cls.nginx_port}, {cls.haproxy_port}, {cls.accept_proxy_port}
+{settings}
 [map all]
 subject = user:${{header:X-Forwarded-User}}
 resource = web/${{path}}
@@ -208,7 +211,7 @@ action = read
             "dist/nginx/lapse.conf",
             {
                 "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{cls.agent_port}",
-                "127.0.0.1:8080": f"127.0.0.1:{cls.nginx_port}",
+                "127.0.0.1:8080": f"127.0.0.1:{cls.nginx_port}; listen 127.0.0.1:{cls.unlisted_port}",
                 "127.0.0.1:8081": f"127.0.0.1:{cls.application.port}",
                 "/etc/nginx/users": str(cls.dir / "users"),
             },
@@ -233,7 +236,8 @@ action = read
                 {
                     "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
                     "127.0.0.1:7480": f"127.0.0.1:{cls.agent_port}",
-                    "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}",
+                    "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}\n"
+                    f"    bind 127.0.0.1:{cls.accept_proxy_port} accept-proxy",
                     "127.0.0.1:8081": f"127.0.0.1:{cls.application.port}",
                     "user dev1 insecure-password change-me": "user dev1 insecure-password pw\n"
                     "    user dev2 insecure-password pw",
@@ -277,6 +281,15 @@ action = read
         began = time.monotonic()
         self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", **WAITED, **fields)
         return began, time.monotonic()
+
+    def lock(self, resource):
+        self.cluster.lapse("operator", "lock", "resource", resource, "--reason", "leak", "--wait", "--yes")
+
+    def restart_agent(self, sig=signal.SIGTERM, settings=""):
+        self.agent.stop(sig)
+        self.write_agent_config(settings=settings)
+        self.agent.start()
+        self.wait_deciding()
 
     def absences(self):
         self.cluster.wait_replaced("web1")
@@ -402,7 +415,58 @@ action = read
 
         self.both(check)
 
+    def test_a_connection_with_the_proxy_protocol_is_closed(self):
+        grant, path = self.grant("chat", binding={"networks": ["192.0.2.0/24"]})
+        client = self.client(self.accept_proxy_port)
+        client.socket.sendall(b"PROXY TCP4 192.0.2.7 198.51.100.1 50000 443\r\n")
+        self.assertEqual(client.websocket(path), 101)
+        self.assertTrue(client.echoes())
+        self.revoke(grant)
+        self.assertFalse(client.echoes(), "G5: a websocket is open after an enforced revocation")
+
+    def check_on(self, client, resource, name="dev1", **fields):
+        """Sends the check for a further HTTP/2 request on the client's connection, and returns the response."""
+        connection = "{} {} {} {} HTTP/2.0".format(*client.socket.getsockname(), *client.socket.getpeername())
+        request = {"subject": principal(name), "resource": resource, "action": "read", "connection": connection}
+        return json.loads(fetch(self.agent_port, "/v1/check", JSON, "POST", json.dumps(request | fields))[2])
+
+    def test_a_lock_closes_a_connection_with_more_resources_than_are_tracked_individually(self):
+        self.cluster.request_active(resource="web/download/many/*", actions=["read"])
+        self.grant("page")  # This waits until the agent has received both grants.
+        client, bystander = self.client(self.nginx_port), self.client(self.nginx_port)
+        for each in client, bystander:
+            self.assertEqual(each.ask("/download/many/first"), 200)
+            each.flow(send=False)
+        for number in range(EXACT_TIES_PER_CONNECTION + 10):
+            self.assertTrue(self.check_on(client, f"web/download/many/{number}")["permit"])
+        self.lock("web/download/another-grant")
+        self.assertTrue(self.check_on(client, "web/download/many/last")["permit"])
+        self.lock("web/download/many/last")
+        self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S), "G5: the connection is open after an enforced lock")
+        self.assertTrue(self.check_on(bystander, "web/download/many/first")["permit"])
+
     # --- Connections that the agent cannot track
+
+    def test_a_request_that_cannot_be_tracked_is_denied_and_leaves_no_exposure(self):
+        grant, path = self.grant("page")
+        status, _, body = fetch(self.unlisted_port, path, user("dev1"))
+        self.assertEqual(status, 403)
+        self.assertIn("connections.ports", body)
+        self.assertIn(f"arrived on port {self.unlisted_port}", self.agent.log())
+        client = self.client(self.haproxy_port)
+        client.version = "HTTP/3.0"
+        self.assertEqual(client.ask(path), 403)
+        self.assertEqual(self.client(self.haproxy_port).page(path), 200)
+        self.revoke(grant)
+
+    def test_a_connection_that_a_load_balancer_shares_between_users_is_denied(self):
+        (_, path), (other, _) = self.grant("chat"), self.grant("page", "dev2")
+        client = self.client(self.nginx_port)
+        self.assertEqual(client.websocket(path), 101)
+        self.assertTrue(self.check_on(client, other.resource, "dev2", address="127.0.0.1")["permit"])
+        response = self.check_on(client, other.resource, "dev2", address="192.0.2.7")
+        self.assertEqual(response["reason"], "UNTRACKED")
+        self.assertIn("remove connections.ports", response["detail"])
 
     def test_when_the_agent_restarts_it_closes_connections_that_its_predecessor_admitted(self):
         clients = [self.client(port) for port in (self.nginx_port, self.haproxy_port)]
@@ -416,10 +480,12 @@ action = read
         self.assertFalse(any(client.echoes() for client in clients))
         eventually("the new agent resolves the exposure", lambda: not self.absences())
 
-    def test_a_revocation_reports_access_that_was_allowed_without_a_connection(self):
-        grant, path = self.grant("program")
-        check_request = f'{{"subject": "{principal("dev1")}", "resource": "web{path}", "action": "read"}}'
-        self.assertIn('"permit":true', fetch(self.agent_port, "/v1/check", JSON, "POST", check_request)[2])
+    def test_a_restart_does_not_resolve_the_exposure_of_an_allowed_untracked_request(self):
+        self.restart_agent(settings="allow-untracked = yes")
+        self.addCleanup(self.restart_agent)
+        grant, path = self.grant("chat")
+        client = self.client(self.unlisted_port)
+        self.assertEqual(client.websocket(path), 101)
         with refused(self, grpc.StatusCode.ABORTED, "web1"):
             self.revoke(grant)
         # The agent cannot find an untracked request by scanning for connections. Of the two restarts below, only the
@@ -427,13 +493,15 @@ action = read
         absences = []
         for _ in range(2):
             self.grant("page")
-            self.agent.stop(signal.SIGKILL)
-            self.agent.start()
-            self.wait_deciding()
+            self.restart_agent(signal.SIGKILL)
             absences = absences or [each.id for each in self.absences()]
         self.assertEqual(len(absences), 1)
         eventually("only the first exposure remains", lambda: [each.id for each in self.absences()] == absences)
-        self.cluster.call("operator", "Enforcement", "ResolveExposure", id=absences[0], reason="the request is over")
+        self.assertTrue(client.echoes())
+        exposures = self.cluster.exposures("web1")
+        self.assertTrue(any("without knowing its TCP connection" in each.reason for each in exposures), exposures)
+        for each in exposures:
+            self.cluster.call("operator", "Enforcement", "ResolveExposure", id=each.id, reason="the request is over")
 
     def test_an_agent_without_the_capability_warns_and_still_decides(self):
         (port,) = free_ports(1)

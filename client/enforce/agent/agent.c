@@ -155,7 +155,7 @@ static void name_directory(struct agent *agent, const char *kind)
 
 static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
 {
-    const struct closer_ports *ports = &agent->config->ports;
+    const struct closer_ports *ports = &agent->config->connections.ports;
     char detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
     if (agent->config->point.state_directory[0] == '\0') {
         log_warn("point.state-directory is not set, so after a restart the agent cannot verify that its earlier "
@@ -245,8 +245,8 @@ static lapse_result open_connections(struct agent *agent, struct lapse_error *er
     if (closer == NULL)
         return lapse_ok();
     struct connections *connections = NULL;
-    lapse_result result =
-        connections_open(closer, &agent->config->ports, agent->directory, agent->point.guard, &connections, error);
+    lapse_result result = connections_open(closer, &agent->config->connections, agent->directory, agent->point.guard,
+                                           &connections, error);
     agent->connections = connections;
     agent_decider_set_connections(agent->decider, connections);
     return result;
@@ -328,7 +328,7 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     (void)umask(0117); /* Sockets are accessible to their owner and group only. */
     /* Fork before any thread starts and before any external input is read. Without the capability the agent still runs,
      * and registers as a point that does not terminate sessions. */
-    const struct closer_ports *ports = &agent.config->ports;
+    const struct closer_ports *ports = &config->connections.ports;
     struct lapse_error closer_error;
     const bool has_closer_failed = ports->n > 0 && !lapse_is_ok(closer_start(ports, &agent.closer, &closer_error));
     /* Capabilities belong to a thread, so drop this one before the log's thread can inherit it. */

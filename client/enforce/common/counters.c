@@ -9,13 +9,14 @@
 
 /* All decision reasons. The last entry counts reasons that only a newer guard returns. */
 static const char *const names[] = {
-    "ALLOWS",       "NO_GRANT",        "STARTING",      "STALE",       "FENCED",         "FAILED",
-    "NOT_ACTIVE",   "NOT_YET",         "PAST_DEADLINE", "USED_UP",     "OTHER_SUBJECT",  "OTHER_RESOURCE",
-    "OTHER_ACTION", "BINDING_MISSING", "USE_REQUIRED",  "BAD_REQUEST", "NO_MAP",         "NO_SUBJECT",
-    "NO_VALUE",     "AMBIGUOUS_VALUE", "BAD_VALUE",     "NO_ACTION",   "BUSY",           "CLUSTER_TIMEOUT",
-    "BEHIND",       "LOCKED",          "UNKNOWN_TOKEN", "BAD_TOKEN",   "FOREIGN_CALLER", "PUBLIC",
-    "OUT_OF_SCOPE", "NO_REASON",       "PENDING",       "DENIED",      "REFUSED",        "SIGNER_REMOVED",
-    "OTHER"};
+    "ALLOWS",         "NO_GRANT",       "STARTING",     "STALE",           "FENCED",
+    "FAILED",         "NOT_ACTIVE",     "NOT_YET",      "PAST_DEADLINE",   "USED_UP",
+    "OTHER_SUBJECT",  "OTHER_RESOURCE", "OTHER_ACTION", "BINDING_MISSING", "USE_REQUIRED",
+    "BAD_REQUEST",    "NO_MAP",         "NO_SUBJECT",   "NO_VALUE",        "AMBIGUOUS_VALUE",
+    "BAD_VALUE",      "NO_ACTION",      "BUSY",         "CLUSTER_TIMEOUT", "BEHIND",
+    "LOCKED",         "UNKNOWN_TOKEN",  "BAD_TOKEN",    "FOREIGN_CALLER",  "PUBLIC",
+    "OUT_OF_SCOPE",   "NO_REASON",      "PENDING",      "DENIED",          "REFUSED",
+    "SIGNER_REMOVED", "UNTRACKED",      "OTHER"};
 _Static_assert(ARRAY_LEN(names) <= COUNTERS_REASONS, "COUNTERS_REASONS must cover every reason");
 
 bool counters_count(struct counters *counters, const char *reason, int64_t took_us, int64_t now_us)

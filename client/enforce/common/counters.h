@@ -6,7 +6,7 @@
 
 #include "base/exposition.h"
 
-#define COUNTERS_REASONS 37
+#define COUNTERS_REASONS 38
 
 struct counters {
     struct {

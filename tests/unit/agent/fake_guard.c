@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "client/lib/guard/deferred_sessions.h"
 #include "client/lib/guard/guard_thread.h"
+#include "client/lib/guard/wide_sessions.h"
 
 struct lapse_guard *fake_guard_next;
 
@@ -167,6 +168,13 @@ lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struc
     if (*session != NULL)
         (*session)->delay_ms = delay_ms;
     return result;
+}
+
+lapse_result guard_session_begin_wide(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                      struct lapse_guard_decision *decision, struct lapse_guard_session **session,
+                                      struct lapse_error *error)
+{
+    return lapse_guard_session_begin(guard, options, decision, session, error);
 }
 
 void guard_session_record(struct lapse_guard_session *session)

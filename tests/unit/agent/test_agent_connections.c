@@ -201,6 +201,19 @@ Test(agent_connections, lists_open_connections)
     expect_eq(sockets_lookup(&sockets, &first, &pair.found), SOCKET_OPEN, "no answer is left over");
 }
 
+Test(agent_connections, lists_a_connection_on_which_only_the_client_can_still_send)
+{
+    uint16_t port;
+    char byte;
+    int listener = listen_on("::1", &port);
+    struct pair pair = connect_pair(listener, "::1", port), *wanted = &pair;
+    CHECK(shutdown(pair.proxy, SHUT_WR) == 0 && recv(pair.client, &byte, 1, 0) == 0);
+    /* This byte acknowledges the shutdown. */
+    CHECK(send(pair.client, "x", 1, 0) == 1 && recv(pair.proxy, &byte, 1, 0) == 1);
+    expect_eq(sockets_each(&sockets, count_connection, &wanted), 0);
+    expect_null(wanted);
+}
+
 Test(agent_connections, reports_missing_prerequisites)
 {
     const struct closer_ports ports = {.n = 0};
@@ -211,30 +224,30 @@ Test(agent_connections, reports_missing_prerequisites)
 
 /* ---- Admitted connections */
 
+static struct connections_config config;
+static struct lapse_guard_decision decision;
+static char detail[AGENT_DETAIL_SIZE];
+
 static struct pair open_all(void)
 {
     uint16_t port;
     int listener = listen_on("::1", &port);
-    const struct closer_ports ports = {.ports = {port}, .n = 1};
+    config.ports = (struct closer_ports){.ports = {port}, .n = 1};
     fake_guard_init(&guard);
     fake_guard_grant(&guard, "user:dev1", "web/a", "read")->id = "01M0000000000000000000000A";
     fake_guard_grant(&guard, "user:dev1", "web/b", "read")->id = "01M0000000000000000000000B";
     fake_guard_grant(&guard, "user:dev1", "web/b/2", "read")->id = "01M0000000000000000000000B";
     start(port);
-    expect(lapse_is_ok(connections_open(closer, &ports, "", &guard, &connections, &error)), "%s", error.message);
+    expect(lapse_is_ok(connections_open(closer, &config, "", &guard, &connections, &error)), "%s", error.message);
     closer = NULL;
     return connect_pair(listener, "::1", port);
 }
 
 static bool admit_request(const struct agent_connection *connection, const char *resource)
 {
-    struct agent_check_request question = {.subject = "user:dev1", .action = "read", .connection = *connection};
-    struct lapse_guard_decision decision;
-    (void)snprintf(question.resource, sizeof question.resource, "%s", resource);
-    const struct lapse_guard_query query = {
-        .subject = question.subject, .resource = question.resource, .action = question.action};
+    const struct lapse_guard_query query = {.subject = "user:dev1", .resource = resource, .action = "read"};
     expect(lapse_guard_check(&guard, &query, &decision));
-    return connections_admit(connections, &question, &query, false, &decision);
+    return connections_admit(connections, connection, &query, false, &decision, detail);
 }
 
 static void end_session(uint32_t i, const char *reason)
@@ -290,19 +303,40 @@ Test(agent_connections, over_http_2_all_requests_count)
     expect_eq(guard.n_open, 2);
     expect_str_eq(guard.sessions[1].grant, "", "another grant may carry it on");
     expect(admit_request(&many, "web/b/2"));
-    expect_eq(guard.n_open, 2);
-    expect_str_eq(guard.sessions[2].grant, "01M0000000000000000000000B", "one may allow both no more");
+    expect(admit_request(&many, "web/b"));
+    expect(admit_request(&pair.connection, "web/b"), "the request that upgraded the connection is checked late");
+    expect_eq(guard.n_open, 3, "each resource has one session");
     end_session(0, "REVOKED");
     expect_not(is_open(&pair));
     expect_eq(guard.n_open, 0);
 }
 
-Test(agent_connections, an_unknown_connection_is_allowed_and_reported)
+static void expect_untracked(struct agent_connection connection, const char *advice)
 {
+    expect_not(admit_request(&connection, "web/a"));
+    expect_str_eq(decision.verdict, "UNTRACKED");
+    expect_not_null(strstr(detail, advice), "%s", detail);
+    expect_eq(guard.n_sessions, 0);
+}
+
+Test(agent_connections, a_connection_that_cannot_be_closed_is_denied)
+{
+    uint16_t unlisted;
+    const int listener = listen_on("::1", &unlisted);
+    const struct agent_connection listed = open_all().connection;
+    expect_untracked((struct agent_connection){0}, "http.connection-header");
+    expect_untracked(told_as("HTTP/3.0", "::1", listed.client_port, listed.server_port), "HTTP/3");
+    expect_untracked(connect_pair(listener, "::1", unlisted).connection, "add that port to connections.ports");
+    expect_untracked(reported_connection("2001:db8::1", 1, listed.server_port), "network namespace");
+}
+
+Test(agent_connections, an_untracked_connection_that_is_allowed_is_reported)
+{
+    config.allows_untracked = true;
     struct pair pair = open_all();
     struct agent_connection quic = told_as("HTTP/3.0", "::1", pair.connection.client_port, 443);
     expect(admit_request(&quic, "web/a") && admit_request(&quic, "web/a"));
-    expect_eq(guard.n_sessions, 1);
+    expect_eq(guard.n_open, 1);
     end_session(0, "REVOKED");
     expect_str_eq(guard.sessions[0].failure,
                   "the agent allowed a request without knowing its TCP connection, and so cannot close it");
@@ -336,6 +370,7 @@ Test(agent_connections, the_last_use_may_finish)
 
 Test(agent_connections, closed_connections_are_forgotten)
 {
+    config.allows_untracked = true;
     struct pair pair = open_all();
     expect(admit_request(&pair.connection, "web/a"));
     (void)close(pair.client);

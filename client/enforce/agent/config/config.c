@@ -173,8 +173,10 @@ static const struct setting rows[] = {
     {"http", "record-after-ms", setting_number, MEMBER(record_after_ms), .fallback = "5000", .min = 0,
      .max = LIMIT_PROGRAM_RECORD_AFTER_MS,
      .help = "Duration after which a program's request is recorded as a session in the audit log; 0 records all"},
-    {"connections", "ports", set_ports, MEMBER(ports), .fallback = "", .example = "#443",
+    {"connections", "ports", set_ports, MEMBER(connections.ports), .fallback = "", .example = "#443",
      .help = "Comma-separated ports of the proxy on which client connections are closed on revocation or expiry"},
+    {"connections", "allow-untracked", setting_switch, MEMBER(connections.allows_untracked), .fallback = "no",
+     .help = "Whether to allow requests whose connection cannot be closed; each revocation then leaves an exposure"},
     {"ext_authz", "listen", LOCAL(ext_authz), .example = "#unix:/run/lapse-agent/ext_authz.sock",
      .help = "Listen address for Envoy's ext_authz gRPC checks"},
     {"ext_authz", "uids", set_uids, MEMBER(ext_authz_callers), .fallback = SYSTEM_ACCOUNTS,
@@ -226,7 +228,7 @@ static lapse_result get_map(void *config, const char *name, uint32_t line, void 
  * that has opened a stream. */
 static lapse_result check_termination(const char *file, const struct agent_config *config, struct lapse_error *error)
 {
-    if (config->ext_authz[0] != '\0' || config->ports.n > 0)
+    if (config->ext_authz[0] != '\0' || config->connections.ports.n > 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: point.termination = sessions cannot be combined with ext_authz.listen or "
                           "connections.ports; move those settings to a second agent with its own point.id",
@@ -293,7 +295,7 @@ static lapse_result check_agent(const char *file, const struct agent_config *con
     if (config->http[0] == '\0' && config->ext_authz[0] == '\0' && config->local[0] == '\0')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: no listener is configured; set http.listen, ext_authz.listen or local.listen", file);
-    if (config->local[0] != '\0' && config->ports.n > 0)
+    if (config->local[0] != '\0' && config->connections.ports.n > 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: connections.ports and local.listen cannot both be set; run one agent for the proxy and "
                           "one for PAM, each with its own point.id",

@@ -7,7 +7,7 @@
 
 #include "client/enforce/agent/config/callers.h"
 #include "client/enforce/agent/config/proxy.h"
-#include "client/enforce/agent/connections/closer.h"
+#include "client/enforce/agent/connections/connections.h"
 #include "client/enforce/common/config.h"
 #include "proto/api/local_http.h"
 
@@ -29,8 +29,7 @@ struct agent_config {
     struct agent_proxy proxy;
     char hosts[LOCAL_HTTP_HOSTS_SIZE]; /* Names accepted in the Host header in addition to loopback names. */
     uint32_t record_after_ms; /* How long a program's session may last without being recorded; 0 records all. */
-    /* [connections] Ports on which the agent closes connections that lose access. May be empty. */
-    struct closer_ports ports;
+    struct connections_config connections; /* [connections] */
     struct agent_maps maps;
 };
 

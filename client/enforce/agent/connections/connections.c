@@ -2,16 +2,19 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/queue.h>
 
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/sha256.h"
 #include "base/thread.h"
 #include "client/enforce/agent/connections/sockets.h"
 #include "client/enforce/agent/limits.h"
 #include "client/enforce/common/location.h"
+#include "client/lib/guard/wide_sessions.h"
 #include "proto/grant/hash.h"
 
 #define BUCKETS 16384u
@@ -22,8 +25,6 @@
 /* Interval between attempts to verify that a connection is closed. */
 #define RETRY_MS 500
 
-/* Value of `asked` for a tie (the link between a connection and a grant) that covers several different requests. */
-#define SEVERAL 0
 #define LAST_USE "the request that consumed the grant's last use may still be in progress"
 #define NOT_KNOWN "the agent allowed a request without knowing its TCP connection, and so cannot close it"
 
@@ -35,8 +36,10 @@ struct tie {
     struct connections *owner;
     struct connection *connection;
     struct lapse_guard_session *session;
+    uint64_t id;
     char grant[27];
-    uint64_t asked; /* Hash of the request, or SEVERAL. */
+    uint8_t key[SHA256_BYTES]; /* The result of hash_query. */
+    uint32_t *share;           /* The subject's counter of exact ties, or NULL if this tie is wide. */
     /* The remaining members are protected by `ending_lock`, unless noted otherwise. */
     struct tie_queue *queue; /* The queue that holds the tie: `ending`, `retrying` or NULL. */
     bool is_used_up;
@@ -51,6 +54,8 @@ struct connection {
     struct agent_connection where;
     uint64_t cookie;
     int64_t looked_us;
+    /* The hashes of the first request's subject and client address. */
+    uint64_t subject_hash, address_hash;
     uint32_t n_ties;
     LIST_HEAD(, tie) ties;
 };
@@ -59,13 +64,17 @@ struct connection {
 struct target {
     struct agent_connection where;
     uint64_t cookie;
-    char grant[27];
+    uint64_t tie_id;
 };
 
 struct connections {
     struct lapse_guard *guard;
     struct closer *closer;
-    pthread_mutex_t lock; /* Protects the next four members and everything reachable from them. */
+    struct connections_config config;
+    pthread_mutex_t lock; /* Protects the members up to `ending_lock`, and everything reachable from them. */
+    uint64_t last_tie_id;
+    uint32_t n_exact_ties;
+    uint32_t shares[BUCKETS]; /* The numbers of exact ties, by the hash of their subject. */
     /* The directory that was passed to point_location; "" if there is none, or if the location has been discarded. */
     const char *directory;
     struct sockets sockets;
@@ -121,14 +130,18 @@ static void tie_drop(struct tie *tie, const char *failure)
     pthread_mutex_unlock(&connections->ending_lock);
     LIST_REMOVE(tie, in_connection);
     tie->connection->n_ties--;
+    if (tie->share != NULL) {
+        --*tie->share;
+        connections->n_exact_ties--;
+    }
     free(tie);
 }
 
-static struct tie *find_tie(const struct connection *connection, const char *grant)
+static struct tie *find_tie(const struct connection *connection, uint64_t id)
 {
     struct tie *tie;
     LIST_FOREACH (tie, &connection->ties, in_connection)
-        if (strcmp(tie->grant, grant) == 0)
+        if (tie->id == id)
             return tie;
     return NULL;
 }
@@ -205,125 +218,233 @@ static struct connection *get_connection(struct connections *connections, const 
     return connection;
 }
 
-/* Returns the grant's placeholder for requests whose TCP connection is unknown, or NULL on failure. A later agent's
- * scan cannot find these requests, so the function discards this agent's location (common/location.h). */
-static struct connection *get_unknown(struct connections *connections, const char *grant)
+/* --- Admission ---------------------------------------------------------------------------------------------------- */
+
+/* A request that the guard has permitted, and that is not tied to its connection yet. */
+struct admission {
+    const struct lapse_guard_query *query;
+    bool is_counted;           /* The grant has a use limit. */
+    uint8_t key[SHA256_BYTES]; /* The key of an exact tie for this request. */
+    uint64_t subject_hash, address_hash;
+    struct lapse_guard_decision *decision;
+    char *detail;
+};
+
+static void deny_request(const struct admission *admission, const char *verdict, const char *detail)
+{
+    admission->decision->permit = false;
+    admission->decision->verdict = verdict;
+    (void)snprintf(admission->detail, AGENT_DETAIL_SIZE, "%s", detail);
+}
+
+/* Computes the key of a tie. A wide tie depends only on the credentials, to which locks can apply. The hash must be
+ * cryptographic, because a client that found a collision could hide a request from a lock. */
+static void hash_query(const struct lapse_guard_query *query, bool is_wide, uint8_t key[SHA256_BYTES])
+{
+    const struct slice none = {NULL, 0};
+    size_t lengths[9];
+    const struct slice parts[ARRAY_LEN(lengths) + 1] = {
+        slice_str(query->subject),
+        slice_str(query->spiffe_id),
+        slice_of(query->certificate_sha256.data, query->certificate_sha256.len),
+        slice_of(query->key_sha256.data, query->key_sha256.len),
+        slice_of(query->token_sha256.data, query->token_sha256.len),
+        slice_of(&query->login_signer, sizeof query->login_signer),
+        is_wide ? none : slice_str(query->resource),
+        is_wide ? none : slice_str(query->action),
+        is_wide ? none : slice_str(query->address),
+        slice_of(lengths, sizeof lengths)};
+    for (size_t i = 0; i < ARRAY_LEN(lengths); i++)
+        lengths[i] = parts[i].len;
+    sha256_of(parts, ARRAY_LEN(parts), key);
+}
+
+/* Handles a request whose connection the agent could not close. Denies it with `cause` and returns NULL, unless the
+ * configuration allows it. In that case, returns the grant's placeholder, and discards this agent's location
+ * (common/location.h), because a later agent's scan cannot find the request. */
+static struct connection *get_untracked(struct connections *connections, const struct admission *admission,
+                                        const char *cause)
 {
     static const struct agent_connection unknown = {.family = 0};
+    if (!connections->config.allows_untracked) {
+        deny_request(admission, "UNTRACKED", cause);
+        return NULL;
+    }
     if (connections->directory[0] != '\0' && !point_location_discard(connections->directory)) {
         log_error("cannot record a request without a known connection, so it is denied",
                   LOG_STR("directory", connections->directory), LOG_STR("error", strerror(errno)));
+        deny_request(admission, "UNTRACKED", "the agent cannot write to point.state-directory");
         return NULL;
     }
     connections->directory = "";
-    return get_connection(connections, &unknown, hash_chain_text(0, slice_str(grant)));
+    return get_connection(connections, &unknown, hash_chain_text(0, slice_str(admission->decision->grant)));
 }
 
-/* Returns the connection that will carry the request, or NULL if there is none. Sets `*others_over` if all earlier
- * requests on it are complete. */
-static struct connection *find_connection(struct connections *connections, const struct agent_connection *told,
-                                          const char *grant, bool *others_over)
+/* Returns the connection that will carry the request, or denies the request and returns NULL. Sets `*is_idle` if all
+ * earlier requests on the connection are complete. */
+static struct connection *find_connection(struct connections *connections, const struct admission *admission,
+                                          struct agent_connection where, bool *is_idle)
 {
     struct socket_found found;
-    *others_over = false;
-    switch (told->family == 0 ? SOCKET_ELSEWHERE : sockets_lookup(&connections->sockets, told, &found)) {
-    case SOCKET_GONE:
-        return NULL;
-    case SOCKET_OPEN:
-        break;
-    default:
-        return get_unknown(connections, grant);
+    *is_idle = false;
+    if (where.family == 0)
+        return get_untracked(connections, admission,
+                             "connections.ports requires the client's TCP connection, but the proxy reported none; set "
+                             "http.connection-header, and disable HTTP/3");
+    if (!closer_has_port(&connections->config.ports, where.server_port)) {
+        char cause[AGENT_DETAIL_SIZE];
+        (void)snprintf(cause, sizeof cause, "the request arrived on port %u; add that port to connections.ports",
+                       where.server_port);
+        return get_untracked(connections, admission, cause);
     }
-    struct agent_connection where = *told;
-    const bool is_new = *find_slot(connections, where.family, found.cookie) == NULL;
-    if (is_new && sockets_find_multipath(&connections->sockets, &found, &where.mptcp_token) != 0)
-        return get_unknown(connections, grant);
+    const enum socket_presence presence = sockets_lookup(&connections->sockets, &where, &found);
+    if (presence == SOCKET_GONE) {
+        deny_request(admission, "NO_CONNECTION",
+                     "the client's connection was not found: the client has disconnected, or the proxy passed the "
+                     "wrong addresses");
+        return NULL;
+    }
+    const bool is_new = presence == SOCKET_OPEN && *find_slot(connections, where.family, found.cookie) == NULL;
+    if (presence != SOCKET_OPEN ||
+        (is_new && sockets_find_multipath(&connections->sockets, &found, &where.mptcp_token) != 0))
+        return get_untracked(connections, admission,
+                             "cannot find the client's socket; connections.ports requires the proxy's network "
+                             "namespace, and the socket's own addresses in http.connection-header");
     struct connection *connection = get_connection(connections, &where, found.cookie);
+    if (is_new) {
+        connection->subject_hash = admission->subject_hash;
+        connection->address_hash = admission->address_hash;
+    }
+    if (connection->subject_hash != admission->subject_hash && connection->address_hash != admission->address_hash)
+        return get_untracked(connections, admission,
+                             "a load balancer shares this connection between users; remove connections.ports, or "
+                             "make the load balancer use one connection for each client");
+    /* A connection that was upgraded to HTTP/2 reports HTTP/1 for its first request, which may be checked late. */
+    connection->where.in_turn = connection->where.in_turn && where.in_turn;
     /* With Multipath TCP, an earlier response may still be queued on another subflow. */
-    *others_over = told->in_turn && found.unconfirmed == 0 && connection->where.mptcp_token == 0;
-    return connection->n_ties < LIMIT_AGENT_TIES || *others_over ? connection : get_unknown(connections, grant);
+    *is_idle = connection->where.in_turn && found.unconfirmed == 0 && connection->where.mptcp_token == 0;
+    return connection;
 }
 
-/* --- Admission ---------------------------------------------------------------------------------------------------- */
+static bool tie_matches(const struct tie *tie, const char *grant, const uint8_t key[SHA256_BYTES])
+{
+    return memcmp(tie->key, key, sizeof tie->key) == 0 && strcmp(tie->grant, grant) == 0;
+}
 
-/* Begins the tie's session. `only` pins it to a grant. If that is NULL, the guard may move the session to another grant
- * that allows the same access. */
-static bool tie_begin(struct connections *connections, struct connection *connection,
-                      const struct lapse_guard_query *query, const char *only, struct tie *tie,
-                      struct lapse_guard_decision *decision)
+static bool has_tie(const struct connection *connection, const char *grant, const uint8_t key[SHA256_BYTES])
+{
+    const struct tie *tie;
+    LIST_FOREACH (tie, &connection->ties, in_connection)
+        if (tie_matches(tie, grant, key))
+            return true;
+    return false;
+}
+
+/* Returns true if the request gets an exact tie. Ties that are likely to become exposures are wide, so that they do not
+ * open one exposure for each resource. A subject can use at most half of the remaining capacity. */
+static bool allows_exact_tie(const struct connections *connections, const struct connection *connection,
+                             const struct admission *admission, uint32_t share)
+{
+    if (!is_known(connection) || connection->n_ties == 0)
+        return is_known(connection);
+    return !admission->is_counted && connection->where.mptcp_token == 0 &&
+           connection->n_ties < LIMIT_AGENT_EXACT_TIES_PER_CONNECTION &&
+           share + connections->n_exact_ties < LIMIT_AGENT_EXACT_TIES;
+}
+
+/* Checks the request again, and atomically begins the session of a new tie. Returns NULL if the request is denied. */
+static struct tie *tie_begin(struct connections *connections, struct connection *connection,
+                             const struct admission *admission)
 {
     struct lapse_error error;
-    struct lapse_guard_session_options options = {
-        .query = *query, .grant = only, .data = tie, .pinned = only != NULL, .unrecorded = true};
+    struct lapse_guard_decision *decision = admission->decision;
+    uint32_t *share = &connections->shares[admission->subject_hash % BUCKETS];
+    const bool is_exact = allows_exact_tie(connections, connection, admission, *share);
+    const bool is_pinned = admission->is_counted || !is_exact;
+    struct tie *tie = mem_calloc(1, sizeof *tie);
+    *tie = (struct tie){.owner = connections, .connection = connection, .id = ++connections->last_tie_id};
+    memcpy(tie->grant, decision->grant, sizeof tie->grant);
+    struct lapse_guard_session_options options = {.query = *admission->query,
+                                                  .grant = is_pinned ? tie->grant : NULL,
+                                                  .data = tie,
+                                                  .pinned = is_pinned,
+                                                  .unrecorded = true};
     options.query.dry_run = true; /* The preceding check has already counted a use of the grant. */
-    if (!lapse_is_ok(lapse_guard_session_begin(connections->guard, &options, decision, &tie->session, &error))) {
-        decision->permit = false;
-        decision->verdict = "BUSY";
-    }
+    if (!lapse_is_ok(is_exact
+                         ? lapse_guard_session_begin(connections->guard, &options, decision, &tie->session, &error)
+                         : guard_session_begin_wide(connections->guard, &options, decision, &tie->session, &error)))
+        deny_request(admission, "BUSY", "too many sessions are open");
     if (tie->session == NULL) {
         free(tie);
-        return false;
+        return NULL;
     }
     memcpy(tie->grant, decision->grant, sizeof tie->grant);
-    tie->connection = connection;
+    if (is_exact) {
+        memcpy(tie->key, admission->key, sizeof tie->key);
+        tie->share = share;
+        ++*share;
+        connections->n_exact_ties++;
+    }
     connection->n_ties++;
     LIST_INSERT_HEAD(&connection->ties, tie, in_connection);
+    return tie;
+}
+
+/* Ensures that a tie of the connection covers the request. Returns false if the request is denied. */
+static bool tie_request(struct connections *connections, struct connection *connection,
+                        const struct admission *admission)
+{
+    uint8_t wide_key[SHA256_BYTES];
+    if (has_tie(connection, admission->decision->grant, admission->key))
+        return true;
+    /* Begin a session even if a wide tie exists. A lock on this resource may have arrived after the check, but before
+     * that tie began. */
+    struct tie *tie = tie_begin(connections, connection, admission);
+    if (tie == NULL || tie->share != NULL)
+        return tie != NULL;
+    hash_query(admission->query, true, wide_key);
+    if (has_tie(connection, tie->grant, wide_key)) {
+        tie_drop(tie, NULL);
+    } else if (connection->n_ties > LIMIT_AGENT_TIES) {
+        tie_drop(tie, NULL);
+        deny_request(admission, "BUSY", "the connection has used too many grants; open a new connection");
+        return false;
+    } else {
+        memcpy(tie->key, wide_key, sizeof tie->key);
+    }
     return true;
 }
 
-static bool tie_covers(const struct tie *tie, const char *grant, uint64_t asked)
+static bool admit_request(struct connections *connections, const struct admission *admission,
+                          const struct agent_connection *where)
 {
-    return strcmp(tie->grant, grant) == 0 && (tie->asked == asked || tie->asked == SEVERAL);
-}
-
-/* Links the request's connection to its grant. If a different request under that grant may still be in progress on the
- * connection, the link is pinned to the grant, because another grant might allow only one of the two requests. */
-static bool tie_up(struct connections *connections, struct connection *connection, uint64_t asked,
-                   const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
-{
-    char grant[sizeof decision->grant];
-    memcpy(grant, decision->grant, sizeof grant);
-    struct tie *old = find_tie(connection, grant);
-    if (old != NULL && tie_covers(old, grant, asked))
-        return true;
-    bool stays = counted || old != NULL || !is_known(connection);
-    struct tie *tie = mem_calloc(1, sizeof *tie);
-    *tie = (struct tie){.owner = connections, .asked = stays ? SEVERAL : asked};
-    bool permit = tie_begin(connections, connection, query, stays ? grant : NULL, tie, decision);
-    if (permit && old != NULL)
-        tie_drop(old, NULL);
-    return permit;
-}
-
-static bool admit_request(struct connections *connections, const struct agent_check_request *question,
-                          const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
-{
-    bool others_over;
-    uint64_t asked = hash_chain(0, question, offsetof(struct agent_check_request, connection));
-    struct connection *connection = find_connection(connections, &question->connection, decision->grant, &others_over);
-    if (connection == NULL) {
-        decision->permit = false;
-        decision->verdict = "NO_CONNECTION";
+    bool is_idle;
+    struct connection *connection = find_connection(connections, admission, *where, &is_idle);
+    if (connection == NULL)
         return false;
+    for (struct tie *next, *tie = LIST_FIRST(&connection->ties); is_idle && tie != NULL; tie = next) {
+        next = LIST_NEXT(tie, in_connection);
+        if (!tie_matches(tie, admission->decision->grant, admission->key))
+            tie_drop(tie, NULL);
     }
-    if (others_over) {
-        struct tie *tie = LIST_FIRST(&connection->ties), *next;
-        for (; tie != NULL; tie = next) {
-            next = LIST_NEXT(tie, in_connection);
-            if (!tie_covers(tie, decision->grant, asked))
-                tie_drop(tie, NULL);
-        }
-    }
-    bool permit = tie_up(connections, connection, asked, query, counted, decision);
+    bool permit = tie_request(connections, connection, admission);
     drop_if_unused(connections, connection);
     return permit;
 }
 
-bool connections_admit(struct connections *connections, const struct agent_check_request *question,
-                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
+bool connections_admit(struct connections *connections, const struct agent_connection *where,
+                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision,
+                       char detail[AGENT_DETAIL_SIZE])
 {
+    struct admission admission = {.query = query,
+                                  .is_counted = counted,
+                                  .subject_hash = hash_chain_text(0, slice_str(decision->subject)),
+                                  .address_hash = hash_chain_text(0, slice_str(query->address)),
+                                  .decision = decision,
+                                  .detail = detail};
+    hash_query(query, false, admission.key);
     pthread_mutex_lock(&connections->lock);
-    bool permit = admit_request(connections, question, query, counted, decision);
+    bool permit = admit_request(connections, &admission, where);
     pthread_mutex_unlock(&connections->lock);
     return permit;
 }
@@ -391,12 +512,12 @@ static void close_target(struct connections *connections, const struct target *t
     bool closed = lapse_is_ok(closer_close_connection(connections->closer, &target->where, target->cookie, &error));
     pthread_mutex_lock(&connections->lock);
     struct connection *connection = *find_slot(connections, target->where.family, target->cookie);
-    struct tie *tie = connection == NULL ? NULL : find_tie(connection, target->grant);
+    struct tie *tie = connection == NULL ? NULL : find_tie(connection, target->tie_id);
     if (closed && connection != NULL) {
         drop_all(connections, connection);
     } else if (tie != NULL) {
         if (!tie->has_failed)
-            log_error("cannot close a connection whose grant is no longer valid", LOG_STR("grant", target->grant),
+            log_error("cannot close a connection whose grant is no longer valid", LOG_STR("grant", tie->grant),
                       LOG_STR("reason", error.message));
         tie_fail(tie, error.message);
     }
@@ -432,10 +553,8 @@ static void *run_closing_thread(void *arg)
             tie_enqueue(tie, NULL);
         pthread_mutex_unlock(&connections->ending_lock);
         bool closes = tie != NULL && must_close(tie);
-        if (closes) {
-            target = (struct target){.where = tie->connection->where, .cookie = tie->connection->cookie};
-            memcpy(target.grant, tie->grant, sizeof target.grant);
-        }
+        if (closes)
+            target = (struct target){tie->connection->where, tie->connection->cookie, tie->id};
         pthread_mutex_unlock(&connections->lock);
         if (closes)
             close_target(connections, &target);
@@ -460,10 +579,9 @@ static void on_left_behind(void *arg, const struct agent_connection *where, uint
     left->targets[left->n++] = (struct target){.where = *where, .cookie = cookie};
 }
 
-static lapse_result close_left_behind(struct connections *connections, const struct closer_ports *ports,
-                                      struct lapse_error *error)
+static lapse_result close_left_behind(struct connections *connections, struct lapse_error *error)
 {
-    struct left_behind left = {.ports = ports};
+    struct left_behind left = {.ports = &connections->config.ports};
     lapse_result result = lapse_ok();
     int failed = sockets_each(&connections->sockets, on_left_behind, &left);
     if (failed != 0)
@@ -482,11 +600,12 @@ static lapse_result close_left_behind(struct connections *connections, const str
     return result;
 }
 
-lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, const char *directory,
+lapse_result connections_open(struct closer *closer, const struct connections_config *config, const char *directory,
                               struct lapse_guard *guard, struct connections **out, struct lapse_error *error)
 {
     struct connections *connections = mem_calloc(1, sizeof *connections);
     connections->closer = closer;
+    connections->config = *config;
     connections->guard = guard;
     connections->directory = directory;
     CHECK(pthread_mutex_init(&connections->lock, NULL) == 0);
@@ -496,7 +615,7 @@ lapse_result connections_open(struct closer *closer, const struct closer_ports *
     TAILQ_INIT(&connections->ending);
     TAILQ_INIT(&connections->retrying);
     CHECK(sockets_open(&connections->sockets));
-    lapse_result result = close_left_behind(connections, ports, error);
+    lapse_result result = close_left_behind(connections, error);
     CHECK(pthread_create(&connections->thread, NULL, run_closing_thread, connections) == 0);
     if (lapse_is_ok(result)) {
         *out = connections;

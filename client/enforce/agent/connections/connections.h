@@ -6,11 +6,12 @@
  *
  * HTTP/1 carries one request at a time. When the next request starts and the client has acknowledged every byte, the
  * previous request is complete and its tie is dropped. With HTTP/2, every request may still be in progress, so ties
- * accumulate, one per grant.
+ * accumulate. An exact tie covers one query. Beyond the limits on exact ties, a wide tie covers all further resources
+ * of its grant (wide_sessions.h).
  *
- * A request is also tied if its connection cannot be identified (the proxy does not report it, HTTP/3, or a proxy in
- * another network namespace). When that request loses access, its session is abandoned, because the agent cannot close
- * it. A connection that cannot be closed is an exposure until a retry succeeds.
+ * A request is untracked if the agent could not close its connection. Such a request is denied, unless the
+ * configuration allows it. It is then tied to a placeholder, and its session is abandoned when it loses access. A
+ * tracked connection that cannot be closed is an exposure until a retry succeeds.
  *
  * A Multipath TCP connection outlives its subflows (sockets.h). It is therefore an exposure until the kernel drops it,
  * and each retry closes the subflows that the client has added.
@@ -25,10 +26,15 @@
 
 struct connections;
 
+struct connections_config {
+    struct closer_ports ports; /* The proxy's ports. Empty if the agent does not close connections. */
+    bool allows_untracked;
+};
+
 /* Takes ownership of `closer`. First closes all existing connections on the ports, because a previous agent may have
  * admitted them under unknown grants. Borrows `directory`, which was passed to point_location, or is "". Fails with
  * UNAVAILABLE. */
-lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, const char *directory,
+lapse_result connections_open(struct closer *closer, const struct connections_config *config, const char *directory,
                               struct lapse_guard *guard, struct connections **connections,
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns true while a Multipath TCP connection from before connections_open still exists. Accepts NULL. */
@@ -42,15 +48,17 @@ void connections_stop(struct connections *connections);
 void connections_free(struct connections *connections);
 
 /* Ties a permitted request to its connection. Call it before sending the permit. Returns false if the request must be
- * denied, with the reason in `decision`:
+ * denied, with the reason in `decision` and `detail`:
  * - The grant has become inactive since the decision.
  * - NO_CONNECTION: the client has disconnected, or the proxy reported the wrong connection.
+ * - UNTRACKED: the agent could not close the connection.
  * - BUSY: too many sessions are open.
  *
  * Set `counted` if the grant counts uses. In that case, also call this before spending the use, so that no termination
  * in between is missed. */
-bool connections_admit(struct connections *connections, const struct agent_check_request *question,
-                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision);
+bool connections_admit(struct connections *connections, const struct agent_connection *where,
+                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision,
+                       char detail[AGENT_DETAIL_SIZE]);
 
 /* The guard's termination callback for sessions of this module. */
 void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);

@@ -339,6 +339,9 @@ struct listing {
 static void report_connection(void *arg, const struct inet_diag_msg *message, struct slice attributes)
 {
     const struct listing *listing = arg;
+    /* In these states, the kernel also lists records that no process holds, and that carry no data. */
+    if ((message->idiag_state == TCP_FIN_WAIT2 || message->idiag_state == TCP_SYN_RECV) && message->idiag_inode == 0)
+        return;
     struct agent_connection connection = addresses_of(message);
     connection.mptcp_token = listing->is_multipath ? connection_token(attributes) : 0;
     listing->each(listing->arg, &connection, cookie_of(message));
@@ -347,14 +350,12 @@ static void report_connection(void *arg, const struct inet_diag_msg *message, st
 int sockets_each(struct sockets *sockets,
                  void (*each)(void *arg, const struct agent_connection *connection, uint64_t cookie), void *arg)
 {
-    const uint32_t states =
-        1u << TCP_ESTABLISHED | 1u << TCP_FIN_WAIT1 | 1u << TCP_CLOSE_WAIT | 1u << TCP_CLOSING | 1u << TCP_LAST_ACK;
     struct listing listing = {.each = each, .arg = arg};
-    int failed = list_all_sockets(sockets, IPPROTO_TCP, states, report_connection, &listing);
+    int failed = list_all_sockets(sockets, IPPROTO_TCP, OPEN_STATES, report_connection, &listing);
     if (failed != 0)
         return failed;
     listing.is_multipath = true;
-    failed = list_all_sockets(sockets, IPPROTO_MPTCP, states, report_connection, &listing);
+    failed = list_all_sockets(sockets, IPPROTO_MPTCP, OPEN_STATES, report_connection, &listing);
     /* ENOENT means that the kernel cannot list Multipath TCP sockets. See sockets_can_list_multipath. */
     return failed == ENOENT ? 0 : failed;
 }

@@ -52,7 +52,7 @@ int sockets_destroy(struct sockets *sockets, const struct agent_connection *conn
 /* Destroys up to LIMIT_AGENT_SUBFLOWS subflows of the Multipath TCP connection, if it still exists with these ports.
  * Returns 0 or an errno, like sockets_destroy. */
 int sockets_destroy_subflows(struct sockets *sockets, const struct agent_connection *connection);
-/* Calls `each` for every TCP connection that is established or still closing, and then for every Multipath TCP
+/* Calls `each` for every TCP connection that can still carry data, and then for every Multipath TCP
  * connection. Returns 0 or an errno. */
 int sockets_each(struct sockets *sockets,
                  void (*each)(void *arg, const struct agent_connection *connection, uint64_t cookie), void *arg);

@@ -151,14 +151,8 @@ static bool admit_request(struct agent_decider *decider, const struct agent_chec
 {
     if (decider->programs != NULL || question->program[0] != '\0')
         return programs_admit(decider->programs, question, query, &answer->decision, answer->detail);
-    if (decider->connections == NULL ||
-        connections_admit(decider->connections, question, query, counted, &answer->decision))
-        return true;
-    if (strcmp(answer->decision.verdict, "NO_CONNECTION") == 0)
-        (void)snprintf(answer->detail, sizeof answer->detail,
-                       "the client's connection was not found: the client has disconnected, or the proxy passed the "
-                       "wrong addresses");
-    return false;
+    return decider->connections == NULL || connections_admit(decider->connections, &question->connection, query,
+                                                             counted, &answer->decision, answer->detail);
 }
 
 /* Decides a request that has already been validated. */
