@@ -20,7 +20,9 @@ BEGIN
     EXECUTE format('GRANT USAGE ON SCHEMA %I TO %I, %I', schema_name, reader, writer);
     EXECUTE format('GRANT SELECT ON ALL TABLES IN SCHEMA %I TO %I', schema_name, reader);
     EXECUTE format('GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA %I TO %I', schema_name, writer);
-    EXECUTE format('GRANT USAGE ON ALL SEQUENCES IN SCHEMA %I TO %I', schema_name, writer);
+    -- pg_dump reads sequences, and pg_restore sets them.
+    EXECUTE format('GRANT SELECT ON ALL SEQUENCES IN SCHEMA %I TO %I', schema_name, reader);
+    EXECUTE format('GRANT SELECT, USAGE, UPDATE ON ALL SEQUENCES IN SCHEMA %I TO %I', schema_name, writer);
     -- Default privileges apply to the tables of one creator. If PUBLIC may create tables, only the current owners count as creators.
     FOR creator IN
       SELECT r.rolname FROM pg_roles r, pg_namespace n
@@ -32,7 +34,8 @@ BEGIN
     LOOP
       EXECUTE format('ALTER DEFAULT PRIVILEGES FOR ROLE %I IN SCHEMA %I GRANT SELECT ON TABLES TO %I', creator, schema_name, reader);
       EXECUTE format('ALTER DEFAULT PRIVILEGES FOR ROLE %I IN SCHEMA %I GRANT SELECT, INSERT, UPDATE, DELETE ON TABLES TO %I', creator, schema_name, writer);
-      EXECUTE format('ALTER DEFAULT PRIVILEGES FOR ROLE %I IN SCHEMA %I GRANT USAGE ON SEQUENCES TO %I', creator, schema_name, writer);
+      EXECUTE format('ALTER DEFAULT PRIVILEGES FOR ROLE %I IN SCHEMA %I GRANT SELECT ON SEQUENCES TO %I', creator, schema_name, reader);
+      EXECUTE format('ALTER DEFAULT PRIVILEGES FOR ROLE %I IN SCHEMA %I GRANT SELECT, USAGE, UPDATE ON SEQUENCES TO %I', creator, schema_name, writer);
     END LOOP;
   END LOOP;
 END $$;
