@@ -31,6 +31,7 @@ libraft_packages=(autoconf automake ca-certificates libtool make)
 # The packages that scripts/test --full needs. install_quietly prevents the servers in these packages from starting.
 test_packages=(abigail-tools nginx haproxy caddy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox faketime
   black clang-format-19 pyflakes3
+  default-jdk-headless libpostgresql-jdbc-java python3-psycopg
   postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)

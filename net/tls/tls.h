@@ -4,8 +4,8 @@
  * reference-counted. A reload creates a new identity for new connections (tls_listener_set_identity). The owner of
  * existing connections checks each with tls_stream_still_valid and closes those that fail.
  *
- * The following rules are not configurable:
- * - Only TLS 1.3 is accepted, without tickets, a session cache or early data. ALPN is required.
+ * TLS 1.3 and ALPN are required, unless a listener's options relax that. The following rules are not configurable:
+ * - There are no tickets, session cache, early data or renegotiation.
  * - Both sides present a leaf certificate with exactly one URI SAN, whose trust domain must match exactly.
  * - A connection is closed when the peer's certificate expires or, for a login certificate, when the login expires.
  *
@@ -79,10 +79,11 @@ typedef enum tls_opening (*tls_opening_cb)(struct stream *stream, struct slice *
 
 struct tls_options {
     const char *alpn; /* For example, "h2" or "lapse-peer/1". */
-    /* `opening` and `foreign_clients` are for listeners whose clients are not Lapse programs. */
+    /* The next three options are for listeners whose clients are not Lapse programs. */
     /* Handles a cleartext exchange before TLS. If it is NULL, TLS begins with the first byte. */
     tls_opening_cb opening;
     bool foreign_clients;          /* Clients may omit ALPN and the certificate, in which case their principal is "". */
+    bool accepts_tls12;            /* Clients may use TLS 1.2, with ECDHE and an AEAD cipher (RFC 9325, 4.2). */
     uint32_t handshake_timeout_ms; /* 0 selects 5000. */
     /* Timeout for resolving a name and for connecting to each of its addresses. 0 selects 1000. */
     uint32_t connect_timeout_ms;

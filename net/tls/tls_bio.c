@@ -62,6 +62,9 @@ void tls_stream_attach_ssl(struct tls_stream *stream, bool server)
         if (stream->settings.foreign_clients)
             /* A certificate is optional, and an unrelated one is ignored (tls_verify_certificate). */
             SSL_set_verify(stream->ssl, SSL_VERIFY_PEER, NULL);
+        if (stream->settings.accepts_tls12)
+            CHECK(SSL_set_min_proto_version(stream->ssl, TLS1_2_VERSION) == 1 &&
+                  SSL_set_cipher_list(stream->ssl, "ECDHE+AESGCM:ECDHE+CHACHA20") == 1);
     } else {
         uint8_t wire[TLS_ALPN_MAX + 1];
         size_t len = strlen(stream->settings.alpn);

@@ -49,7 +49,7 @@ struct tls_settings {
     uint32_t pending_max, pending_grace_ms;
     bool urgent, owner_pings;
     tls_opening_cb opening;
-    bool foreign_clients;
+    bool foreign_clients, accepts_tls12;
 };
 
 /* States of a stream:

@@ -33,6 +33,7 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
         .owner_pings = options->owner_pings,
         .opening = options->opening,
         .foreign_clients = options->foreign_clients,
+        .accepts_tls12 = options->accepts_tls12,
     };
     filled.user_timeout_ms = or_default(options->user_timeout_ms, filled.connect_timeout_ms);
     struct slice alpn = slice_str(options->alpn);

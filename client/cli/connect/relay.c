@@ -17,9 +17,6 @@
  * slots. */
 #define TIMEOUT_SCAN_MS 5000
 #define OPENING_MS 60000
-/* How long a client may leave its data unread. A user may read the first page of a result, and leave the rest
- * overnight. */
-#define STALL_MS (24u * 3600 * 1000)
 
 struct relay {
     uv_loop_t loop;
@@ -59,7 +56,7 @@ static void on_timeout_scan(uv_timer_t *timer)
 
 static lapse_result listen_on(struct relay *relay, const char *address, struct lapse_error *error)
 {
-    const struct tcp_options options = {.stall_timeout_ms = STALL_MS};
+    const struct tcp_options options = {.stall_timeout_ms = RELAY_STALL_MS};
     struct tcp_listener *listener;
     lapse_result result = tcp_listen(&relay->loop, address, &options, on_accept, relay, &listener, error);
     if (lapse_is_ok(result))

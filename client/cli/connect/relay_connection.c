@@ -9,12 +9,12 @@
 #include "base/check.h"
 #include "client/lib/link.h"
 #include "client/enforce/db/postgres/pg_message.h"
+#include "net/tcp_stream.h"
 
 #define SCHEME "postgresql://"
 #define PASSWORD_REQUEST 3u /* AuthenticationCleartextPassword */
-/* Timeout of a stalled connection to a proxy. It is long, because a server may leave its input unread while a statement
- * waits for a lock. The kernel also detects a dead peer within this time. */
-#define PROXY_TIMEOUT_MS (15u * 60 * 1000)
+/* Timeout for connecting to one proxy, after which the relay tries the next one. */
+#define CONNECT_TIMEOUT_MS 5000
 /* How long the relay retries after a proxy has denied the connection. The cluster has confirmed the access, so the
  * proxy will receive the grant shortly. */
 #define BEHIND_MS 5000
@@ -91,6 +91,7 @@ static void on_proxy_open(struct stream *proxy, const struct stream_peer *peer)
     struct relay_connection *connection = connection_of(proxy);
     (void)peer;
     connection->state = RELAY_OPEN;
+    tcp_socket_allow_backpressure(tls_stream_socket(proxy));
     /* `client_input` holds the bytes that followed the startup packet. */
     if (connection->client == NULL || !lapse_is_ok(stream_write(proxy, buf_slice(&connection->beginning))) ||
         !lapse_is_ok(stream_write(proxy, buf_slice(&connection->client_input)))) {
@@ -159,7 +160,7 @@ static lapse_result dial_one(struct relay_connection *connection, const struct l
     uint16_t port = 0;
     struct tls_identity *identity;
     const struct tls_options options = {
-        .alpn = "postgresql", .connect_timeout_ms = PROXY_TIMEOUT_MS, .stall_timeout_ms = PROXY_TIMEOUT_MS};
+        .alpn = "postgresql", .connect_timeout_ms = CONNECT_TIMEOUT_MS, .stall_timeout_ms = RELAY_STALL_MS};
     lapse_result result = link_endpoint_parse(slice_str(proxy->address + strlen(SCHEME)), host, &port, error);
     if (lapse_is_ok(result))
         result = tls_identity_load(&connection->shared->options->files, &identity, error);

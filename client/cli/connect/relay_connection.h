@@ -12,6 +12,10 @@
 
 #include "client/cli/connect/relay.h"
 
+/* How long either side may leave its input unread. A user may read the first page of a result and leave the rest
+ * overnight, and a server does not read while a statement waits for a lock. */
+#define RELAY_STALL_MS (24u * 3600 * 1000)
+
 enum relay_state { RELAY_OPENING, RELAY_PASSWORD, RELAY_DIALLING, RELAY_OPEN, RELAY_BEHIND };
 
 /* State shared by the connections of one relay. */

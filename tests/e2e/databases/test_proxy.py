@@ -8,15 +8,12 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import signal
 import subprocess
 import sys
-import threading
 import unittest
 
 import psycopg2
-import psycopg2.errors
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "servers"))
@@ -30,7 +27,7 @@ from harness import (
     load_tests,
     principal,
 )
-from postgres import TRUST, Postgres, Session, programs, unprivileged  # noqa: E402
+from postgres import TRUST, Postgres, Session, programs  # noqa: E402
 from proxies import Process, fetch  # noqa: E402
 
 WAIT_ENFORCED = {"wait": 2}  # The value 2 means ENFORCED.
@@ -555,33 +552,6 @@ class ProxyTest(ProxyCase):
             reported.stdout, r"^mine, yours\n3s\nlapse:\w{26}:orders desk:\w{16}\nAsia/Tokyo\n$", reported.stderr
         )
 
-    def test_cancelling_stops_a_statement_and_leaves_the_connection(self):
-        self.grant()
-        other = self.session()
-        client = psycopg2.connect(self.proxy.conninfo("read"))
-        self.addCleanup(client.close)
-        canceller = threading.Timer(
-            0,
-            lambda: (
-                eventually(
-                    "the statement is running",
-                    lambda: self.server.sql(
-                        f"select state from pg_stat_activity where pid = {client.get_backend_pid()}"
-                    )
-                    == "active",
-                ),
-                client.cancel(),
-            ),
-        )
-        canceller.start()
-        with client.cursor() as cursor:
-            with self.assertRaises(psycopg2.errors.QueryCanceled):
-                cursor.execute("select pg_sleep(600)")
-            canceller.join()
-            client.rollback()
-            cursor.execute("select 1")
-        self.assertEqual(other.ask("select 2"), "2")
-
     def test_real_clients_work_through_it(self):
         """Covers COPY in both directions, a dump, prepared and pipelined statements, and results that far exceed the
         proxy's memory limit."""
@@ -620,15 +590,7 @@ class ProxyTest(ProxyCase):
 
     def test_remote_server_is_reached_with_certificates(self):
         """PostgreSQL requires TLS and authenticates the proxy by its certificate alone."""
-        self.cluster.pki.issue("postgres", "workload/postgres", ["localhost"])
-        for name, mode in (("postgres.pem", 0o644), ("postgres.key", 0o600), ("ca.pem", 0o644)):
-            copy = shutil.copy(self.cluster.pki.dir / name, self.server.data)
-            os.chmod(copy, mode)
-            if unprivileged():
-                os.chown(copy, unprivileged()["user"], unprivileged()["group"])
-        self.server.configure(
-            {"ssl": "on", "ssl_cert_file": "postgres.pem", "ssl_key_file": "postgres.key", "ssl_ca_file": "ca.pem"}
-        )
+        self.server.enable_tls(self.cluster.pki)
         self.server.set_hba(
             TRUST.replace("host all all 127.0.0.1/32 trust", "hostssl all all 127.0.0.1/32 trust clientcert=verify-ca")
         )

@@ -200,6 +200,19 @@ class Postgres:
     def set_hba(self, text):
         (self.data / "pg_hba.conf").write_text(text)
 
+    def enable_tls(self, pki):
+        """Gives the running server a certificate for localhost from `pki`, whose CA also verifies clients."""
+        pki.issue("postgres", "workload/postgres", ["localhost"])
+        for name, mode in ("postgres.pem", 0o644), ("postgres.key", 0o600), ("ca.pem", 0o644):
+            copy = shutil.copy(pki.dir / name, self.data)
+            os.chmod(copy, mode)
+            if unprivileged():
+                os.chown(copy, unprivileged()["user"], unprivileged()["group"])
+        self.configure(
+            {"ssl": "on", "ssl_cert_file": "postgres.pem", "ssl_key_file": "postgres.key", "ssl_ca_file": "ca.pem"}
+        )
+        self.reload()
+
     def reload(self):
         self.process.send_signal(signal.SIGHUP)
 

@@ -184,14 +184,15 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
     char host[AGENT_PATH_SIZE];
     const char *colon = strrchr(config->listen, ':');
     bool bracketed = config->listen[0] == '[';
-    /* A client may stop reading for an hour, for example in a pager. A termination does not wait for the client to
+    /* A client may stop reading for a day, for example in a pager. A termination does not wait for the client to
      * read. */
     const struct tls_options options = {.alpn = "postgresql",
-                                        .stall_timeout_ms = 3600 * 1000,
+                                        .stall_timeout_ms = 24 * 3600 * 1000,
                                         .drain_timeout_ms = FINAL_MESSAGE_MS,
                                         .pending_max = LIMIT_PENDING_CONNECTIONS,
                                         .opening = session_open_in_clear,
-                                        .foreign_clients = true};
+                                        .foreign_clients = true,
+                                        .accepts_tls12 = true};
     (void)snprintf(host, sizeof host, "%.*s", (int)(colon - config->listen) - 2 * bracketed,
                    config->listen + bracketed);
     lapse_result result = load_identity(config, &proxy->identity, error);

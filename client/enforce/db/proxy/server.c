@@ -12,7 +12,7 @@
 
 #define CONNECT_TIMEOUT_S "5"
 /* A dead server or network is detected within TCP_TIMEOUT_MS. On an idle connection, that time starts after
- * TCP_SILENCE_S. */
+ * TCP_SILENCE_S. A session's connection has these timeouts only during its login. */
 #define TCP_TIMEOUT_MS "10000"
 #define TCP_SILENCE_S "10"
 /* Time to wait for the proxy's own DNS lookup. After it, libpq resolves the name instead. */

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/enforce/db/proxy/session_internal.h"
+#include "net/tcp_stream.h"
 #include "proto/grant/reasons.h"
 
 #define FAILURE_SIZE (LAPSE_ERROR_MESSAGE_SIZE + 100)
@@ -22,6 +23,8 @@
 #define DEADLINE_GRACE_MS 1000
 /* The estimate of a deadline changes with each lease renewal. Changes below this value are not sent to the watchdog. */
 #define DEADLINE_TOLERANCE_MS 250
+/* Time after which the connection of a terminated session is closed if the server does not respond on it. */
+#define CLOSE_TIMEOUT_S 10
 
 void session_finish(struct session *session)
 {
@@ -32,6 +35,8 @@ void session_finish(struct session *session)
         stream_pause_reading(session->client, true);
     if (session->server != NULL)
         stream_pause_reading(session->server, false); /* Keep reading to detect the close. */
+    if (session->server != NULL && session->server_fd >= 0)
+        tcp_socket_set_timeout(session->server_fd, CLOSE_TIMEOUT_S);
     session->end_at_ms = 0;
 }
 
@@ -187,6 +192,8 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
             watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
     } else if (report == WATCHDOG_UNSEEN) {
         on_unseen(session, why);
+    } else if (report == WATCHDOG_CANCELLED) {
+        session_on_cancelled(session);
     } else if (report == WATCHDOG_LOST) {
         on_lost(session, why);
     } else if (report == WATCHDOG_ABANDONED) {

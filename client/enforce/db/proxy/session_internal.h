@@ -90,9 +90,11 @@ struct session {
     int backend;
     uint32_t secret;
     struct pg_frames from_client, from_server;
-    struct buf held; /* The start of an incomplete server message. */
-    bool halfway;    /* A message too long to buffer has been partly forwarded. */
-    bool watched;    /* The watchdog tracks the session, and will report when its backend is gone. */
+    struct buf held;    /* The start of an incomplete server message. */
+    int server_fd;      /* The TCP socket that `server` owns, or -1 for a server on this machine. */
+    bool is_cancelling; /* The watchdog has not yet confirmed a cancel request. */
+    bool halfway;       /* A message too long to buffer has been partly forwarded. */
+    bool watched;       /* The watchdog tracks the session, and will report when its backend is gone. */
     char lost[LAPSE_ERROR_MESSAGE_SIZE]; /* Why the session may still be running on the server, or "". */
     int64_t report_lost_ms; /* When `lost` will be reported to the guard; 0 while the session has access. */
     bool is_lost_reported;
@@ -134,6 +136,10 @@ void session_on_logged_in(struct session *session);
 void session_serve(struct session *session);
 void session_receive(struct session *session, struct slice bytes);
 void session_on_client_drained(struct stream *client);
+/* Cancels the statement that an OPEN session is running. The client's input is not read until the watchdog's report
+ * calls session_on_cancelled, because the signal would otherwise cancel a statement that the client sends later. */
+void session_cancel_statement(struct session *session);
+void session_on_cancelled(struct session *session);
 
 /* session_end.c */
 /* Terminates the session for the reason `why`. It may be called in any state. */

@@ -20,11 +20,11 @@ static void on_statement(void *arg, const struct pg_statement *statement)
         session_end_for(session, "the proxy cannot write the statement log");
 }
 
-/* Returns true if reading from the client must pause until the server has read the client's data and responded to most
- * of it. */
+/* Returns true if reading from the client must pause until the server has received a cancel request, or has read the
+ * client's data and responded to most of it. */
 static bool is_ahead(const struct session *session)
 {
-    return stream_pending(session->server) >= LIMIT_STREAM_LOW_WATER ||
+    return session->is_cancelling || stream_pending(session->server) >= LIMIT_STREAM_LOW_WATER ||
            (session->trace != NULL && pg_trace_is_full(session->trace));
 }
 
@@ -55,6 +55,21 @@ void session_on_client_drained(struct stream *client)
 static void on_server_drained(struct stream *server)
 {
     resume_client(server->owner);
+}
+
+void session_cancel_statement(struct session *session)
+{
+    if (session->is_cancelling ||
+        !watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_CANCEL, .session = session}))
+        return;
+    session->is_cancelling = true;
+    stream_pause_reading(session->client, true);
+}
+
+void session_on_cancelled(struct session *session)
+{
+    session->is_cancelling = false;
+    resume_client(session);
 }
 
 static void on_client_message(void *arg, char type, struct slice front, uint32_t len)
@@ -210,9 +225,13 @@ static lapse_result adopt_server(struct session *session)
     PGconn *connection = session->connection;
     uv_loop_t *loop = &session->host->point->loop;
     (void)PQsetnonblocking(connection, 1); /* PQfinish must not block when it sends Terminate. */
-    if (PQsslInUse(connection))
-        return tls_adopt(loop, PQsslStruct(connection, "OpenSSL"), PQsocket(connection), finish_connection, connection,
+    session->server_fd = PQsslInUse(connection) ? PQsocket(connection) : -1;
+    if (session->server_fd >= 0) {
+        /* A backend does not read while its statement runs or waits for a lock. The watchdog detects a dead server. */
+        tcp_socket_allow_backpressure(session->server_fd);
+        return tls_adopt(loop, PQsslStruct(connection, "OpenSSL"), session->server_fd, finish_connection, connection,
                          handler, session, &session->server, &session->fault);
+    }
     /* libpq's connection would use about 40 KiB per session. Take its socket, and let libpq send its Terminate to
      * /dev/null. */
     int fd = fcntl(PQsocket(connection), F_DUPFD_CLOEXEC, 3), null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -246,6 +265,7 @@ void session_serve(struct session *session)
         session_end_backend(session);
         return;
     }
+    tcp_socket_allow_backpressure(tls_stream_socket(session->client));
     stream_pause_reading(session->client, false);
     struct buf early = session->input;
     buf_init(&session->input, PG_OPENING_MAX);

@@ -191,7 +191,7 @@ static void on_cancel(struct session_host *host, const struct pg_opening *openin
     TAILQ_FOREACH (other, &host->sessions, entry)
         if (other->state == SESSION_OPEN && (uint32_t)other->backend == opening->pid &&
             other->secret == opening->secret)
-            watchdog_order(other->upstream->watchdog, &(struct order){.kind = ORDER_CANCEL, .session = other});
+            session_cancel_statement(other);
 }
 
 /* Returns the number of bytes consumed, or 0 if the packet is incomplete. */

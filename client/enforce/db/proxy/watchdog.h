@@ -40,7 +40,8 @@ enum watchdog_report_kind {
     /* The session's server was replaced and is unreachable, as `why` explains. The watchdog no longer tracks the
      * session. */
     WATCHDOG_ABANDONED,
-    WATCHDOG_GONE /* Nothing of the session remains on the server. The watchdog no longer tracks it. */
+    WATCHDOG_CANCELLED, /* The backend has been signalled, or the server is unreachable. */
+    WATCHDOG_GONE       /* Nothing of the session remains on the server. The watchdog no longer tracks it. */
 };
 typedef void (*watchdog_report_cb)(void *session, enum watchdog_report_kind report, const char *why);
 
@@ -61,7 +62,7 @@ enum order_kind {
      * exited. */
     ORDER_END,
     ORDER_LEFT, /* The session's connection has closed, so terminate any remnants. GONE follows, possibly after LOST. */
-    ORDER_CANCEL,   /* Cancel only the running statement. */
+    ORDER_CANCEL,   /* Cancel only the running statement. CANCELLED follows. */
     ORDER_PREPARED, /* The session has prepared a transaction, which would outlive the session. */
     ORDER_DEADLINE, /* Terminate this session at `until_ms`. */
     ORDER_ALLOW     /* All sessions may continue until `until_ms`. */

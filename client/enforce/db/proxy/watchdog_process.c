@@ -365,8 +365,12 @@ static void cancel_statements(struct state *state)
             (void)pg_server_query(&state->pg_servers.items[i], sql, parameters, 2, value, sizeof value, &error);
         }
     }
-    for (uint32_t i = 0; i < state->n; i++)
-        state->backends[i].startup_settings &= ~(unsigned)INTENT_CANCEL;
+    for (uint32_t i = 0; i < state->n; i++) {
+        struct backend *backend = &state->backends[i];
+        if ((backend->startup_settings & INTENT_CANCEL) != 0)
+            queue_report(state, WATCHDOG_CANCELLED, backend->session, "");
+        backend->startup_settings &= ~(unsigned)INTENT_CANCEL;
+    }
 }
 
 /* --- Connecting --------------------------------------------------------------------------------------------------- */
