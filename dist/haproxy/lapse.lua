@@ -55,9 +55,9 @@ local function only(headers, name)
   return values[1] == nil and values[0]
 end
 
--- Returns whether the request opens a tunnel other than a WebSocket. Requests inside an HTTP/2 tunnel (h2c) would
+-- Returns whether the request offers an upgrade other than to WebSocket. Requests inside an HTTP/2 tunnel (h2c) would
 -- bypass the agent.
-local function opens_tunnel(headers)
+local function offers_tunnel(headers)
   local upgrade = only(headers, "upgrade")
   return upgrade ~= nil and (not upgrade or upgrade:lower() ~= "websocket")
 end
@@ -70,6 +70,10 @@ local function clean(txn, headers)
     if name:find("[_.]") or name:find("^x%-lapse%-") or name == "x-original-url" or name == "x-rewrite-url" then
       txn.http:req_del_header(name)
     end
+  end
+  if offers_tunnel(headers) then
+    txn.http:req_del_header("upgrade")
+    txn.http:req_del_header("connection")
   end
   local user = txn:get_var("txn.lapse_user")
   if user ~= nil then
@@ -96,7 +100,9 @@ local function check(txn, url)
   add(headers, "x-client-connection", connection(txn))
   add(headers, "x-forwarded-user", txn:get_var("txn.lapse_user"))
   add(headers, "x-client-certificate", certificate(txn))
-  if host == false or opens_tunnel(sent) or not is_clear(headers) then
+  -- An HTTP/1 request is served without its upgrade. In later versions, the request is a CONNECT and needs the tunnel.
+  local needs_tunnel = offers_tunnel(sent) and not txn.sf:req_ver():find("^1")
+  if host == false or needs_tunnel or not is_clear(headers) then
     txn:set_var("txn.lapse_reason", "BAD_REQUEST")
     return
   end

@@ -13,16 +13,30 @@
 
 http:
   routers:
+    # Traefik does not send the Upgrade header to the agent, so every router must prevent tunnels other than WebSockets.
+    # Requests inside a tunnel would not be checked. Traefik tries the longer rule first.
+    application-websockets:
+      rule: PathPrefix(`/`) && !Method(`CONNECT`) && HeaderRegexp(`Upgrade`, `(?i)^websocket$`)
+      middlewares: [lapse-websocket, lapse-clean, passwords, lapse]
+      service: application
     application:
-      # Traefik does not send the Upgrade header to the agent, so every router must reject tunnels itself. Requests
-      # inside a tunnel would not be checked. The expression matches every value except "websocket".
-      rule: >-
-        PathPrefix(`/`) && !Method(`CONNECT`) && !HeaderRegexp(`Upgrade`,
-        `(?i)^(.{0,8}|.{10,}|([^w]|.[^e]|.{2}[^b]|.{3}[^s]|.{4}[^o]|.{5}[^c]|.{6}[^k]|.{7}[^e]|.{8}[^t]).*)$`)
-      middlewares: [lapse-clean, passwords, lapse]
+      rule: PathPrefix(`/`) && !Method(`CONNECT`)
+      middlewares: [lapse-no-upgrade, lapse-clean, passwords, lapse]
       service: application
 
   middlewares:
+    # Replaces all Upgrade headers, because the rule matches if any one of them names WebSocket.
+    lapse-websocket:
+      headers:
+        customRequestHeaders:
+          Upgrade: websocket
+
+    # A request that offers another protocol, as Java's HttpClient does with h2c, is served without the upgrade.
+    lapse-no-upgrade:
+      headers:
+        customRequestHeaders:
+          Upgrade: ""
+
     # Removes client headers that could make the application use a different user, host, path or method than the agent
     # checked. Add any other header that your application trusts, such as X-Remote-User. Many applications convert an
     # underscore or a dot to a dash, so the template lists every spelling of each name.

@@ -15,7 +15,7 @@ BCRYPT_OF_PW = "$2b$04$FO.ltAQRw5xzFCBCrjrdLuZvi2rJa7eRuDxIqqMnHbsvi7dDWLUcy"
 
 class ReverseProxy:
     """A proxy in front of `application_port`. The user dev1 has the password "pw", and requests map to the resource
-    NAME/HOST/PATH.
+    NAME/HOST/PATH. All paths of the host whole.example map to NAME/whole.
 
     With `checked=False`, the configuration lacks the access check and no agent runs. Use it as a context manager."""
 
@@ -79,10 +79,10 @@ class ReverseProxy:
 
         eventually(f"{self.name} is ready", is_ready)
 
-    def grant(self, path, **fields):
-        """Returns an active grant of dev1 for GET requests to wiki.example, after the agent has received it."""
+    def grant(self, path, site="wiki.example", **fields):
+        """Returns an active grant of dev1 for GET requests to the site, after the agent has received it."""
         grant = self.cluster.request_active(
-            self.cluster.leader(), resource=f"{self.name}/wiki.example{path}", actions=["get"], **fields
+            self.cluster.leader(), resource=f"{self.name}/{site}{path}", actions=["get"], **fields
         )
         check = (
             f'{{"subject": "user:dev2", "resource": "{self.name}/x", "action": "get", "revision": {grant.revision}}}'
@@ -127,6 +127,11 @@ scope = {self.name}/*
 lease-ms = 15000
 state-directory = {self.dir}/state
 {self.agent_settings()}
+[map whole]
+match.host = whole.example
+subject = user:${{header:X-Forwarded-User}}
+resource = {self.name}/whole
+action = ${{method}}
 [map all]
 subject = user:${{header:X-Forwarded-User}}
 resource = {self.name}/${{host}}/${{path}}
@@ -169,6 +174,8 @@ class HAProxy(ReverseProxy):
 
 class Caddy(ReverseProxy):
     name, program, minimum_version, file = "caddy", "caddy", (2, 11), "dist/caddy/Caddyfile"
+    balancer_address = "127.0.0.2"
+    server_options = f"trusted_proxies static {balancer_address}"
 
     def configure(self):
         self.h2_port = self.port
@@ -176,7 +183,7 @@ class Caddy(ReverseProxy):
             self.upstreams
             | {
                 "http://:8080": f"http://:{self.port}",
-                "protocols h1 h2": "protocols h1 h2 h2c",
+                "protocols h1 h2": f"protocols h1 h2 h2c\n{self.server_options}",
                 "admin off": "admin off\n\tgrace_period 1ms",
                 "/etc/caddy/users": str(self.write("users", f"dev1 {BCRYPT_OF_PW}\n")),
             },
@@ -187,6 +194,7 @@ class Caddy(ReverseProxy):
 
 class DebianCaddy(Caddy):
     program, minimum_version, closes_streams = "/usr/bin/caddy", (2, 6, 2), False
+    server_options = ""
 
     def agent_settings(self):
         return super().agent_settings().partition("connection-header")[0]

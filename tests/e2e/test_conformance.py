@@ -319,6 +319,31 @@ class Conformance:
         self.send_http2(method="CONNECT", forwarded=False)
         self.send_http2((":protocol", "h2c"), method="CONNECT", forwarded=False)
 
+    def test_a_request_that_offers_another_protocol_is_served_without_the_upgrade(self):
+        h2c = ("Connection", "Upgrade, HTTP2-Settings"), ("Upgrade", "h2c"), ("HTTP2-Settings", "AAEAAEAAAAIAAAAA")
+        if self.proxy_class is reverse_proxies.DebianCaddy:
+            # The tests enable h2c in Caddy, and this release would accept an offer with settings itself.
+            h2c = ("Connection", "Upgrade"), ("Upgrade", "h2c")
+        for headers in h2c, (("Connection", "Upgrade"), ("Upgrade", "TLS/1.2")):
+            request = encode_http1("GET /start HTTP/1.1", [*CREDENTIALS.items(), *headers])
+            self.exchange(self.proxy.port, request, self.read_successful_response, forwarded=True)
+
+    def read_successful_response(self, file):
+        self.assertIn(b" 200 ", file.readline())
+
+    def test_ambiguous_paths_are_accepted_only_if_the_path_does_not_affect_the_decision(self):
+        self.proxy.grant("", site="whole")
+        self.proxy.grant("/files/*")
+        whole = CREDENTIALS | {"Host": "whole.example"}
+        for path in "/files/%2F/orders", "/files/a%252Fb", "/files/a;jsessionid=1A", "/files/C%23", "/files//a.js":
+            self.assertEqual(fetch(self.proxy.port, path, whole)[0], 200, path)
+            # Traefik merges slashes before the check.
+            is_normalized = self.proxy.name == "traefik" and "//" in path
+            self.assertEqual(self.application.requests.pop()[0].split()[1], "/files/a.js" if is_normalized else path)
+            self.assertEqual(fetch(self.proxy.port, path, CREDENTIALS)[0], 200 if is_normalized else 403, path)
+        for path in "/a/..%2Fb", "/a/..;/b", "/a/%252e%252e/b", "/a/..%5Cb":
+            self.assertEqual(fetch(self.proxy.port, path, whole)[0], 403, path)
+
     def test_requests_are_rejected_while_the_agent_is_down(self):
         self.proxy.agent.stop()
         try:

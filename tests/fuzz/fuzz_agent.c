@@ -26,6 +26,10 @@ static void set_map_key(const char *map, const char *key, const char *value)
 /* Creates maps that use every variable, and that are selected by the fuzzed input. */
 static void make_maps(void)
 {
+    set_map_key("site", "match.method", "PUT");
+    set_map_key("site", "subject", "user:${header:x-forwarded-user}");
+    set_map_key("site", "resource", "web/whole/site");
+    set_map_key("site", "action", "write");
     set_map_key("whole", "match.path", "/whole/*");
     set_map_key("whole", "subject", "user:${header:x-forwarded-user}");
     set_map_key("whole", "resource", "web/${path}");
@@ -114,8 +118,13 @@ static void try_target(struct slice target, const char *method)
                                     .address = slice_str("192.0.2.1"),
                                     .principal = slice_str("spiffe://example.org/user/dev1")};
     agent_request_add(&request, slice_str("X-Forwarded-User"), slice_str("dev1"));
+    const bool is_mapped = try_request(&request);
     /* For GET and this caller, only paths below /whole have a map. */
-    if (try_request(&request) && strcmp(method, "GET") == 0)
+    if (is_mapped && strcmp(method, "GET") == 0)
+        for (int times = 1; times <= 3; times++)
+            CHECK(stays_below(target, times));
+    /* The map for PUT accepts ambiguous paths, but no dot segment that could leave a prefix. */
+    if (is_mapped && strcmp(method, "PUT") == 0 && target.len >= 7 && memcmp(target.data, "/whole/", 7) == 0)
         for (int times = 1; times <= 3; times++)
             CHECK(stays_below(target, times));
 }
@@ -163,6 +172,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     case 1:
         try_target(input, "GET");
         try_target(input, "POST");
+        try_target(input, "PUT");
         break;
     case 2:
         read_certificate(input);

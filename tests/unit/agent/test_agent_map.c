@@ -222,6 +222,85 @@ Test(agent_map, path_encoding_cannot_reach_another_resource)
         expect_eq(map_request(refused[i]), AGENT_BAD_REQUEST, "%s was taken", refused[i]);
 }
 
+static void expect_ambiguous_paths(enum agent_refusal expected)
+{
+    static const char *const paths[] = {
+        "/queues/%2F/orders", "/a%252Fb/", "/login;jsessionid=1A", "/a//b.js", "/C%23", "/what%3F", "/a%5Cb", "/a%20/b",
+        "/5%25effort"};
+    for (size_t i = 0; i < ARRAY_LEN(paths); i++)
+        expect_eq(map_request(paths[i]), expected, "%s: %s", paths[i], detail);
+}
+
+Test(agent_map, an_ambiguous_path_is_accepted_if_it_cannot_affect_the_decision)
+{
+    add_map("other host", "/admin/*", "web/admin");
+    set_setting("other host", "match.host", "other.example.org");
+    add_map("other method", "/api/*", "web/preflight");
+    set_setting("other method", "match.method", "OPTIONS");
+    add_map("all", "/*", "web/${host}");
+    add_map("unreachable", "/admin/*", "web/${path}");
+    expect_ambiguous_paths(AGENT_MAPPED);
+    expect_str_eq(question.resource, "web/intranet.example.org");
+}
+
+Test(agent_map, an_ambiguous_path_is_rejected_if_it_could_affect_the_decision)
+{
+    static const char *const settings[][2] = {{"match.path", "/admin/*"},      {"match.path", "/"},
+                                              {"resource", "web/${path}"},     {"resource", "web/${path:1}"},
+                                              {"resource", "web/${query:q}"},  {"resource", "web/${header:X-Route}"},
+                                              {"action", "${header:X-Route}"}, {"subject", "user:${path:1}"},
+                                              {"token", "${query:token}"}};
+    for (size_t i = 0; i < ARRAY_LEN(settings); i++) {
+        agent_maps_free(&maps);
+        add_map("first", "/*", "web/first");
+        set_setting("first", settings[i][0], settings[i][1]);
+        add_map("rest", "/*", "web/rest");
+        expect_ambiguous_paths(AGENT_BAD_REQUEST);
+        expect_not_null(strstr(detail, "the map first"), "%s", detail);
+    }
+}
+
+Test(agent_map, a_path_that_resembles_a_host_is_rejected_if_the_host_affects_the_decision)
+{
+    add_map("all", "/*", "web/x");
+    expect_eq(map_request("//other.example.org/a"), AGENT_MAPPED);
+    set_setting("all", "resource", "web/${host}");
+    expect_eq(map_request("//other.example.org/a"), AGENT_BAD_REQUEST);
+    set_setting("all", "resource", "web/x");
+    set_setting("all", "match.host", "intranet.example.org");
+    expect_eq(map_request("/\\other.example.org/a"), AGENT_BAD_REQUEST);
+}
+
+Test(agent_map, dot_segments_are_rejected_in_every_encoding_even_if_no_map_uses_the_path)
+{
+    static const char *const paths[] = {"/a/../b",
+                                        "/a/.",
+                                        "/a/%2e%2E/b",
+                                        "/a%2F..%2Fb",
+                                        "/a/..;x/b",
+                                        "/a/..%3Bx/b",
+                                        "/a\\..\\b",
+                                        "/a/..%3Fb",
+                                        "/a/..%23",
+                                        "/a/%252e%252e/b",
+                                        "/a%252F..%252Fb",
+                                        "/a/%25%32%65/b",
+                                        "/a/%2525252e/b",
+                                        "/a/%25%2532e/b",
+                                        "/a/..%2520/b",
+                                        "/a/..%2500b",
+                                        "/a/.%2509./b",
+                                        "/a/%25u002e%25u002e/b",
+                                        "/a/%25c0%25ae/b",
+                                        "/a/%25e0%2580%25ae/b",
+                                        "/a/%25EF%25BC%258E/b",
+                                        "/a//..//b",
+                                        "/a/%E2%80%A5;/b"};
+    add_map("all", "/*", "web/x");
+    for (size_t i = 0; i < ARRAY_LEN(paths); i++)
+        expect_eq(map_request(paths[i]), AGENT_BAD_REQUEST, "%s was accepted", paths[i]);
+}
+
 Test(agent_map, a_path_that_cannot_be_a_resource_is_refused)
 {
     char longest[LIMIT_AGENT_PATH + 10];

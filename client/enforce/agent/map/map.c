@@ -41,19 +41,61 @@ static bool path_matches(const char *pattern, const char *path)
     return strncmp(pattern, path, len - 2) == 0 && (path[len - 2] == '/' || path[len - 2] == '\0');
 }
 
-static bool map_matches(const struct agent_map *map, const struct request_attributes *attributes)
+static bool matches_host(const struct agent_map *map, const struct request_attributes *attributes)
 {
-    if (map->has_path && !path_matches(map->path, attributes->target.path))
-        return false;
-    return (map->host[0] == '\0' || host_matches(map->host, attributes->host)) &&
-           method_matches(map, attributes->method);
+    return map->host[0] == '\0' || host_matches(map->host, attributes->host);
 }
 
 static const struct agent_map *find_map(const struct agent_maps *maps, const struct request_attributes *attributes)
 {
-    for (uint32_t i = 0; i < maps->n; i++)
-        if (map_matches(maps->maps[i], attributes))
-            return maps->maps[i];
+    for (uint32_t i = 0; i < maps->n; i++) {
+        const struct agent_map *map = maps->maps[i];
+        if ((!map->has_path || path_matches(map->path, attributes->target.path)) && matches_host(map, attributes) &&
+            method_matches(map, attributes->method))
+            return map;
+    }
+    return NULL;
+}
+
+/* ---- Ambiguous paths */
+
+static bool template_uses(const struct agent_template *template, enum agent_variable variable)
+{
+    for (uint32_t i = 0; i < template->n_pieces; i++)
+        if (template->pieces[i].variable == variable)
+            return true;
+    return false;
+}
+
+static bool map_uses(const struct agent_map *map, enum agent_variable variable)
+{
+    return template_uses(&map->subject, variable) || template_uses(&map->token, variable) ||
+           template_uses(&map->resource, variable) || template_uses(&map->action, variable);
+}
+
+/* Returns true if the interpretation of the path could change the map's result. An encoded question mark can change the
+ * query, and the proxy may derive a header from the route that it has selected by the path. */
+static bool depends_on_path(const struct agent_map *map)
+{
+    return (map->has_path && strcmp(map->path, "*") != 0) || map_uses(map, AGENT_PATH) ||
+           map_uses(map, AGENT_SEGMENT) || map_uses(map, AGENT_QUERY) || template_uses(&map->resource, AGENT_HEADER) ||
+           template_uses(&map->action, AGENT_HEADER);
+}
+
+/* Returns a map through which an ambiguous path could change the decision, or NULL if every interpretation of the path
+ * has the same result. */
+static const struct agent_map *find_dependent_map(const struct agent_maps *maps,
+                                                  const struct request_attributes *attributes)
+{
+    for (uint32_t i = 0; i < maps->n; i++) {
+        const struct agent_map *map = maps->maps[i];
+        if (!method_matches(map, attributes->method))
+            continue;
+        if (attributes->target.resembles_host && (map->host[0] != '\0' || map_uses(map, AGENT_HOST)))
+            return map;
+        if (matches_host(map, attributes))
+            return depends_on_path(map) ? map : NULL;
+    }
     return NULL;
 }
 
@@ -174,7 +216,13 @@ enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct 
         (void)snprintf(detail, AGENT_DETAIL_SIZE, "%s", fault);
         return AGENT_BAD_REQUEST;
     }
-    const struct agent_map *map = find_map(maps, &attributes);
+    const struct agent_map *map = attributes.target.ambiguity == NULL ? NULL : find_dependent_map(maps, &attributes);
+    if (map != NULL) {
+        (void)snprintf(detail, AGENT_DETAIL_SIZE, "%s, which is ambiguous for the map %s", attributes.target.ambiguity,
+                       map->name);
+        return AGENT_BAD_REQUEST;
+    }
+    map = find_map(maps, &attributes);
     if (map == NULL)
         return refuse_value(AGENT_NO_MAP, detail, "map", slice_str("none"), "matches");
     if (map->is_public)

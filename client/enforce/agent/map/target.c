@@ -63,11 +63,6 @@ static bool has_encoded_slash(struct slice text)
     return false;
 }
 
-static bool is_dot_segment(struct slice segment)
-{
-    return slice_equal(segment, slice_str(".")) || slice_equal(segment, slice_str(".."));
-}
-
 /* Returns the lookalike at the start of `rest`, or NULL. `rest` must not be empty. */
 static const struct lookalike *lookalike_at(struct slice rest)
 {
@@ -80,26 +75,55 @@ static const struct lookalike *lookalike_at(struct slice rest)
     return NULL;
 }
 
-/* Returns true if the path has a dot segment after lookalike characters are converted. "a b" is allowed, but ".. " and
- * ".." before a fullwidth slash are not. */
-static bool has_hidden_step(struct slice path)
+/* Percent-decodes `path` until no escape remains, and leaves malformed escapes unchanged. `out` needs `path.len` bytes.
+ * A segment that is "." or ".." after any number of decodings is also one in the result. */
+static struct slice decode_repeatedly(struct slice path, uint8_t *out)
 {
-    char read[LIMIT_AGENT_PATH + 1];
     size_t n = 0;
-    for (size_t i = 0; i < path.len;) {
-        const struct lookalike *found = lookalike_at(slice_of(path.data + i, path.len - i));
-        struct slice as = found == NULL ? slice_of(path.data + i, 1) : slice_str(found->read_as);
-        memcpy(read + n, as.data, as.len);
-        n += as.len;
-        i += found == NULL ? 1 : strlen(found->text);
+    for (size_t i = 0; i < path.len; i++) {
+        out[n++] = path.data[i];
+        for (; n >= 3 && out[n - 3] == '%' && hex_digit(out[n - 2]) >= 0 && hex_digit(out[n - 1]) >= 0; n -= 2)
+            out[n - 3] = (uint8_t)(hex_digit(out[n - 2]) << 4 | hex_digit(out[n - 1]));
     }
-    read[n] = '\0';
-    for (const char *at = read; at != NULL; at = strchr(at, '/')) {
-        at += *at == '/';
-        if (is_dot_segment(slice_of(at, strcspn(at, "/"))))
+    return slice_of(out, n);
+}
+
+/* Returns true if the path has an encoding that some servers convert to any ASCII character: IIS's %u002e, or an
+ * overlong UTF-8 sequence. */
+static bool has_nonstandard_encoding(struct slice path)
+{
+    for (size_t i = 0; i + 1 < path.len; i++) {
+        const uint8_t c = path.data[i], next = path.data[i + 1];
+        if (c == 0xC0 || c == 0xC1 || ((c == 0xE0 || c == 0xF0 || c == 0xF8 || c == 0xFC) && (next & 0xFE) == 0x80))
+            return true;
+        if (c == '%' && (next | 0x20) == 'u' && i + 3 < path.len && hex_digit(path.data[i + 2]) >= 0 &&
+            hex_digit(path.data[i + 3]) >= 0)
             return true;
     }
     return false;
+}
+
+/* Returns true if some system could find a "." or ".." segment in the path. Lookalikes are converted, and ambiguous
+ * characters and control characters count as separators. "a b" is allowed, but ".. " and "..;x" are not. */
+static bool has_dot_segment(struct slice path)
+{
+    size_t n_dots = 0, n_others = 0; /* The characters of the current segment. */
+    for (size_t i = 0; i < path.len;) {
+        const struct lookalike *found = lookalike_at(slice_of(path.data + i, path.len - i));
+        const struct slice as = found == NULL ? slice_of(path.data + i, 1) : slice_str(found->read_as);
+        i += found == NULL ? 1 : strlen(found->text);
+        if (as.len == 0)
+            continue;
+        if (as.data[0] == '.')
+            n_dots += as.len;
+        else if (as.data[0] >= ' ' && strchr("/" AMBIGUOUS_CHARACTERS, as.data[0]) == NULL)
+            n_others++;
+        else if (n_others == 0 && (n_dots == 1 || n_dots == 2))
+            return true;
+        else
+            n_dots = n_others = 0;
+    }
+    return n_others == 0 && (n_dots == 1 || n_dots == 2);
 }
 
 /* Detects double encoding. "100%.pdf" is a valid name, but "%2e" would become a dot if it were decoded again. */
@@ -113,7 +137,7 @@ static bool has_second_escape(struct slice path)
     return false;
 }
 
-static const char *segments_fault(struct slice path)
+static const char *find_ambiguous_segment(struct slice path)
 {
     const char *fault = NULL;
     while (path.len > 0 && fault == NULL) {
@@ -122,8 +146,6 @@ static const char *segments_fault(struct slice path)
         size_t used = segment.len + (slash != NULL);
         if (segment.len == 0)
             fault = "the path has an empty segment";
-        else if (is_dot_segment(segment))
-            fault = "the path has a \".\" or \"..\" segment";
         else if (segment.data[0] == ' ' || segment.data[segment.len - 1] == ' ')
             fault = "the path has a segment that starts or ends with a space";
         path = slice_of(path.data + used, path.len - used);
@@ -131,24 +153,34 @@ static const char *segments_fault(struct slice path)
     return fault;
 }
 
-static const char *path_fault(struct slice raw, struct agent_target *out)
+/* Returns the reason why servers could interpret the path differently, or NULL. `path` is `raw` after decoding. */
+static const char *find_ambiguity(struct slice raw, struct slice path)
 {
     if (has_encoded_slash(raw))
         return "the path has an encoded slash";
-    if (!agent_percent_decode(raw, false, out->path, LIMIT_AGENT_PATH, &out->path_len))
-        return "the path is too long, or has a percent sign without two hexadecimal digits";
-    struct slice path = slice_of(out->path, out->path_len);
-    if (!slice_is_text(path, false))
-        return "the path has a control character, or is not UTF-8";
     for (size_t i = 0; i < path.len; i++)
         if (strchr(AMBIGUOUS_CHARACTERS, path.data[i]) != NULL)
-            return "the path contains one of the characters " AMBIGUOUS_CHARACTERS
-                   " , which web servers interpret differently";
+            return "the path contains one of the characters " AMBIGUOUS_CHARACTERS;
     if (has_second_escape(path))
-        return "the path has an encoded percent sign before a letter or digit, which some servers would decode twice";
-    if (has_hidden_step(path))
+        return "the path has an encoded percent sign before a letter or digit";
+    return find_ambiguous_segment(path);
+}
+
+static const char *parse_path(struct slice raw, struct agent_target *out)
+{
+    uint8_t buffer[LIMIT_AGENT_PATH];
+    if (memchr(raw.data, '#', raw.len) != NULL)
+        return "the path has a fragment";
+    if (!agent_percent_decode(raw, false, out->path, LIMIT_AGENT_PATH, &out->path_len))
+        return "the path is too long, or has a percent sign without two hexadecimal digits";
+    const struct slice path = slice_of(out->path, out->path_len), decoded = decode_repeatedly(path, buffer);
+    if (!slice_is_text(path, false) || has_nonstandard_encoding(decoded))
+        return "the path has a control character, or is not UTF-8";
+    if (has_dot_segment(decoded))
         return "the path has a segment that some systems interpret as \".\" or \"..\"";
-    return segments_fault(path);
+    out->ambiguity = find_ambiguity(raw, path);
+    out->resembles_host = decoded.len > 0 && (decoded.data[0] == '/' || decoded.data[0] == '\\');
+    return NULL;
 }
 
 const char *agent_target_parse(struct slice target, struct agent_target *out)
@@ -160,7 +192,7 @@ const char *agent_target_parse(struct slice target, struct agent_target *out)
     const uint8_t *mark = memchr(target.data, '?', target.len);
     size_t len = mark == NULL ? target.len : (size_t)(mark - target.data);
     out->query = mark == NULL ? slice_of(NULL, 0) : slice_of(mark + 1, target.len - len - 1);
-    const char *fault = path_fault(slice_of(target.data + 1, len - 1), out);
+    const char *fault = parse_path(slice_of(target.data + 1, len - 1), out);
     if (fault != NULL)
         return fault;
     if (out->path_len > 0 && out->path[out->path_len - 1] == '/')

@@ -1,10 +1,11 @@
 /* Converts a request's target to the canonical form that the mapping uses. A proxy, its application and the agent may
- * interpret unusual spellings differently, and the client chooses the spelling. Ambiguous targets are therefore
- * rejected.
+ * interpret unusual spellings differently, and the client chooses the spelling. Malformed targets and dot
+ * segments are always rejected. Other ambiguous paths are marked, and only a map that ignores the path accepts them.
  *
  *   /reports/a%2Db/?x=1       path "reports/a-b", query "x=1"
  *   /My%20report%20(1).pdf    path "My report (1).pdf"
- *   /a/../b  /a//b  /a%2Fb  /a\b  /a;x/b  /a%00  /a%zz  /a%252e  /..%20/b  http://b/  rejected
+ *   /a//b  /a%2Fb  /a\b  /a;x/b  /a%252Fb                              ambiguous
+ *   /a/../b  /a/..;/b  /a/%252e%252e  /..%20/b  /a%00  /a%zz  http://b/  rejected
  *
  * Percent-decoding happens once. A trailing slash is dropped, so "/a/" and "/a" are the same resource. These functions
  * are pure. */
@@ -17,7 +18,9 @@
 struct agent_target {
     char path[LIMIT_AGENT_PATH + 1]; /* Decoded, without the leading slash; "" for "/". */
     size_t path_len;
-    struct slice query; /* Not decoded, without the question mark; borrowed. */
+    struct slice query;    /* Not decoded, without the question mark; borrowed. */
+    const char *ambiguity; /* The static reason why servers could interpret the path differently, or NULL. */
+    bool resembles_host;   /* The target starts like "//name", which a URL parser reads as a host. */
 };
 
 /* Returns NULL, or a static reason why the target is rejected, in which case `out` is unspecified. */
