@@ -183,8 +183,10 @@ static void send_message(struct consensus *core, const struct raft_message *from
             core->raft.election_timer_start = core->raft.now;
         if (message.type == MESSAGE_VOTE && message.vote.pre_vote && !message.vote.granted)
             consensus_early_skip_turn(core, from->server_id);
-        if (message.type == MESSAGE_VOTE_REQUEST && message.vote_request.pre_vote)
+        if (message.type == MESSAGE_VOTE_REQUEST && message.vote_request.pre_vote) {
             core->early.pre_vote_ms = (int64_t)core->raft.now;
+            core->election.has_yielded = false;
+        }
         if (message.type == MESSAGE_APPEND_RESULT)
             core->responded_ms = (int64_t)core->raft.now;
     }

@@ -59,6 +59,8 @@ struct election {
     } responses[LIMIT_PEERS];
     uint32_t n_responses;
     int64_t transfer_until_ms; /* End of the grace period if a leadership transfer started `term`, or 0. */
+    bool has_yielded;          /* This node has abandoned its current pre-vote in favor of another candidate. */
+    uint64_t yielded_term;     /* The latest term for which it has done so, or 0. */
 };
 
 struct consensus {

@@ -15,22 +15,31 @@ lapse_result consensus_deliver(struct consensus *core, int64_t now_ms, struct ra
     return consensus_run(core, now_ms, &event, update, what, error);
 }
 
-/* Returns true if this node should ignore a competing pre-vote request. Two nodes that request pre-votes simultaneously
- * would both succeed and then split the vote, repeatedly if latency is high. The node with the lower ID wins the tie,
- * unless the other has the more recent log. */
-static bool wins_pre_vote_tie(const struct consensus *core, int64_t now_ms, uint64_t from,
-                              const struct message *message)
+/* Resolves a tie between this node's pre-vote and a competing request, and returns true if the request must be ignored.
+ * Two nodes that request pre-votes simultaneously would both succeed and then split the vote, repeatedly if latency is
+ * high. The node with the more recent log wins the tie, and otherwise the node with the lower ID. */
+static bool resolve_pre_vote_tie(struct consensus *core, int64_t now_ms, uint64_t from, const struct message *message)
 {
     const struct raft *raft = &core->raft;
-    uint64_t last = tail_last(&core->tail), term = tail_term(&core->tail, last);
-    bool both_pre_voting =
-        raft->state == RAFT_CANDIDATE && raft->candidate_state.in_pre_vote && message->vote_request.pre_vote;
-    if (!both_pre_voting || core->options.node_id > from || message->vote_request.index_term > term ||
-        (message->vote_request.index_term == term && message->vote_request.index > last))
+    struct election *election = &core->election;
+    if (raft->state != RAFT_CANDIDATE || !raft->candidate_state.in_pre_vote || !message->vote_request.pre_vote)
         return false;
+    const uint64_t last = tail_last(&core->tail), term = tail_term(&core->tail, last);
+    const uint64_t other_last = message->vote_request.index, other_term = message->vote_request.index_term;
+    const bool has_won = other_term != term   ? other_term < term
+                         : other_last != last ? other_last < last
+                                              : from > core->options.node_id;
     /* The tie-break applies for only one round trip. After that, this node's own pre-vote has failed, and the other
-     * node's may succeed. */
-    return now_ms - core->early.pre_vote_ms < core->early.spread_ms / 2;
+     * node's may succeed. A lower ID with an older log gets libraft's rejection. */
+    if (has_won)
+        return from > core->options.node_id && now_ms - core->early.pre_vote_ms < core->early.spread_ms / 2;
+    /* Among five nodes, the loser could get a majority without the winner, so it abandons its pre-vote. It does so once
+     * per term, because the winner may be unable to receive responses. */
+    if (message->vote_request.term > raft->current_term && election->yielded_term != message->vote_request.term) {
+        election->yielded_term = message->vote_request.term;
+        election->has_yielded = true;
+    }
+    return false;
 }
 
 /* Returns this node's entry in libraft's configuration, or NULL if the node is not a member. */
@@ -49,7 +58,7 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
         (message->vote_request.index == 0) != (message->vote_request.index_term == 0))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a vote request from node %llu has an impossible term",
                           (unsigned long long)from);
-    if (wins_pre_vote_tie(core, now_ms, from, message) ||
+    if (resolve_pre_vote_tie(core, now_ms, from, message) ||
         (message->vote_request.pre_vote && consensus_leader(core) == 0 && consensus_is_casting_vote(core, now_ms)))
         return lapse_ok();
     if (message->vote_request.pre_vote && consensus_leader(core) != 0) {

@@ -97,7 +97,7 @@ lapse_result consensus_receive_vote(struct consensus *core, int64_t now_ms, uint
          * from the frame's envelope (its header). */
         if (!message->vote.granted && message->envelope.term > next)
             term = message->envelope.term;
-        else if (term != next)
+        else if (term != next || election->has_yielded)
             return lapse_ok();
     } else if (is_collecting_votes(core) && !message->vote.pre_vote && term == core->raft.current_term) {
         if (member == NULL || member->role != REPLICA_VOTER)

@@ -128,12 +128,13 @@ Test(replica_election, a_candidate_does_not_lead_before_its_own_vote_is_durable)
 }
 
 /* Delivers a vote request for `term` from a candidate whose log ends at `index`, with an entry of the previous term. */
-static void request_vote(struct fixture_node *voter, uint64_t from, uint64_t term, uint64_t index)
+static void request_vote(struct fixture_node *voter, uint64_t from, uint64_t term, uint64_t index, bool pre_vote)
 {
     const struct message request = {
         .type = MESSAGE_VOTE_REQUEST,
-        .envelope = {.term = term, .life = from, .stamp = 1},
-        .vote_request = {.term = term, .index = index, .index_term = term - 1, .disrupt_leader = true}};
+        .envelope = {.term = term - pre_vote, .life = from, .stamp = 1},
+        .vote_request = {
+            .term = term, .index = index, .index_term = term - 1, .pre_vote = pre_vote, .disrupt_leader = !pre_vote}};
     struct buf frame;
     struct lapse_error error;
     buf_init(&frame, 1024);
@@ -164,17 +165,49 @@ Test(replica_election, a_node_in_its_pre_vote_sends_its_vote_for_another_node_on
     fixture_kill(leader);
     struct fixture_node *other = &fixture->nodes[5 - leader->id - voter->id];
     fixture_kill(other);
-    request_vote(voter, other->id, term, 1); /* The voter enters the term, but rejects the short log. */
+    request_vote(voter, other->id, term, 1, false); /* The voter enters the term, but rejects the short log. */
     fixture_run(fixture, 3000);
     expect_eq(fixture_status(voter).state, REPLICA_CANDIDATE);
     expect_eq(fixture_status(voter).term, term);
 
     voter->hold_disk = true;
-    request_vote(voter, leader->id, term, 1000);
+    request_vote(voter, leader->id, term, 1000, false);
     expect_not(is_granted_vote_in_flight(fixture), "after a crash, the node could vote again in this term");
     expect(fixture_do_job(voter));
     replica_flush(voter->replica);
     expect(is_granted_vote_in_flight(fixture));
+    fixture_free(fixture);
+}
+
+Test(replica_election, the_loser_of_a_pre_vote_tie_among_five_nodes_yields_once_per_term)
+{
+    struct fixture *fixture = fixture_new(5, 5);
+    fixture->way_us = 50000;
+    fixture_start_all(fixture);
+    fixture_run(fixture, 2500);
+    struct fixture_node *old = fixture_leader(fixture), *loser = &fixture->nodes[old->id == 1];
+    const uint64_t term = fixture_status(old).term;
+    fixture_kill(old);
+    fixture_run(fixture, 60);
+    for (uint32_t i = 0; i < 5; i++)
+        if (fixture->nodes[i].replica != NULL)
+            replica_peer_gone(fixture->nodes[i].replica, old->id);
+    fixture_run(fixture, 20);
+    expect_eq(fixture_status(loser).state, REPLICA_CANDIDATE);
+
+    /* The winner has the longer log. The other three voters have granted the loser's pre-vote. */
+    request_vote(loser, old->id, term + 1, 1000, true);
+    fixture_run(fixture, 120);
+    expect_eq(fixture_status(loser).term, term, "the loser has started a term, which would split the vote");
+
+    /* The winner receives nothing and repeats its request to every node. */
+    for (uint32_t ms = 0; ms < 5000 && fixture_status(loser).term == term; ms += 10) {
+        for (uint32_t i = 0; i < 5; i++)
+            if (fixture->nodes[i].replica != NULL && fixture_status(&fixture->nodes[i]).state == REPLICA_CANDIDATE)
+                request_vote(&fixture->nodes[i], old->id, term + 1, 1000, true);
+        fixture_run(fixture, 10);
+    }
+    expect_eq(fixture_status(loser).term, term + 1);
     fixture_free(fixture);
 }
 
