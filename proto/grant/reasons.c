@@ -44,6 +44,7 @@ static const struct reason {
     {"FENCED", "the enforcement point was replaced by another process, or locked",
      "Try again. If the error persists, an operator can check the enforcement point: lapse points"},
     {"FAILED", "the enforcement point has failed and denies all access", CHECK_POINT_LOG},
+    {"SHUTDOWN", "the enforcement point is stopping", TRY_AGAIN},
     {"OUT_OF_SCOPE", "this resource is outside the enforcement point's scope",
      "A grant will not help. An operator can check the scope: lapse points"},
     {"BUSY", "the enforcement point is overloaded", TRY_AGAIN},

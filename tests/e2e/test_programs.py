@@ -176,6 +176,13 @@ class Programs(ProgramsCase):
         eventually("the restarted program admits a user", lambda: self.connect("dev2"))
         self.assertIn("ENFORCED", self.revoke(other))
 
+    def test_a_stopping_agent_terminates_the_connections_and_leaves_no_exposure(self):
+        grant, client = self.open_connection()
+        self.agent.stop()
+        self.addCleanup(self.agent.start)
+        self.revoke(grant, code=0)
+        self.assertFalse(self.echoes(client), "G5: a connection is open after a successful revocation")
+
     def test_a_silent_agent_makes_the_program_close_its_connections(self):
         grant, client = self.open_connection()
         self.agent.send(signal.SIGSTOP)

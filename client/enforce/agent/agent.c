@@ -301,6 +301,7 @@ static lapse_result start_listeners(struct agent *agent, struct lapse_error *err
  * all of them. */
 static void stop_agent(struct agent *agent)
 {
+    programs_drain(agent->programs);
     agent_http_quiesce(agent->http);
     ext_authz_shutdown(agent->ext_authz);
     while (agent->ext_authz != NULL && !ext_authz_is_idle(agent->ext_authz))

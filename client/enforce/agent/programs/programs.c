@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/queue.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -22,6 +23,10 @@
 /* Time from a request to close a connection until a missing confirmation is logged. It exceeds the guard's timeout, so
  * the revocation has reported FAILED by then. */
 #define OVERDUE_US 3000000
+/* Maximum time for which a stopping agent waits for confirmations. It sends no keepalives meanwhile, so this must be
+ * shorter than the 5 s of silence after which a program disconnects. */
+#define DRAIN_TIMEOUT_US 3000000
+#define DRAIN_POLL_US 10000
 
 struct program;
 
@@ -67,6 +72,7 @@ struct programs {
     /* Protects the members below. The guard's callback acquires it too, so it is never held during a call into the
      * guard that can wait for a callback. */
     pthread_mutex_t lock;
+    bool is_draining; /* New connections are denied, because the agent is about to stop. */
     bool stopping;
     bool is_scanning; /* the guard has requested a scan, and it is not complete */
     LIST_HEAD(, program) all;
@@ -402,7 +408,9 @@ static struct connection *reserve_connection(struct programs *programs, const st
                                              const char **why)
 {
     struct program *program = find_id(programs, question->program);
-    if (question->program[0] == '\0') {
+    if (programs->is_draining) {
+        *why = "the agent is stopping";
+    } else if (question->program[0] == '\0') {
         *why = "this agent requires \"program\" and \"connection\" in each check; get a program ID from GET "
                "/v1/connections";
     } else if (program == NULL || program->stream == NULL) {
@@ -526,22 +534,59 @@ static json_t *share_cause(struct program *program, const struct lapse_guard_ter
     return json_incref(cause);
 }
 
+/* Requests that the program close a connection. The caller holds the lock. */
+static void request_termination(struct connection *connection, const struct lapse_guard_termination *ending)
+{
+    if (connection->over || connection->cause != NULL)
+        return;
+    struct program *program = connection->program;
+    connection->cause = share_cause(program, ending);
+    connection->ending_us = clock_boot_us();
+    TAILQ_INSERT_TAIL(&program->ending, connection, in_ending);
+    connection->owner->n_unconfirmed++;
+    if (program->next_unsent == NULL)
+        program->next_unsent = connection;
+    wake_stream(program->stream);
+}
+
 void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending)
 {
     struct connection *connection = lapse_guard_session_data(session);
     struct programs *programs = connection->owner;
     pthread_mutex_lock(&programs->lock);
-    if (!connection->over && connection->cause == NULL) {
-        struct program *program = connection->program;
-        connection->cause = share_cause(program, ending);
-        connection->ending_us = clock_boot_us();
-        TAILQ_INSERT_TAIL(&program->ending, connection, in_ending);
-        connection->owner->n_unconfirmed++;
-        if (program->next_unsent == NULL)
-            program->next_unsent = connection;
-        wake_stream(program->stream);
-    }
+    request_termination(connection, ending);
     pthread_mutex_unlock(&programs->lock);
+}
+
+/* Returns true if a program that can still confirm has open connections. */
+static bool expects_confirmations(struct programs *programs)
+{
+    const struct program *program;
+    bool expects = false;
+    pthread_mutex_lock(&programs->lock);
+    LIST_FOREACH (program, &programs->all, entry)
+        expects = expects || (program->stream != NULL && program->n > 0);
+    pthread_mutex_unlock(&programs->lock);
+    return expects;
+}
+
+void programs_drain(struct programs *programs)
+{
+    const struct lapse_guard_termination ending = {
+        .reason = "SHUTDOWN", .detail = "the agent is stopping", .grant = ""};
+    struct program *program;
+    struct connection *connection;
+    if (programs == NULL)
+        return;
+    pthread_mutex_lock(&programs->lock);
+    programs->is_draining = true;
+    LIST_FOREACH (program, &programs->all, entry)
+        LIST_FOREACH (connection, &program->connections, in_program)
+            request_termination(connection, &ending);
+    pthread_mutex_unlock(&programs->lock);
+    const int64_t deadline_us = clock_boot_us() + DRAIN_TIMEOUT_US;
+    while (expects_confirmations(programs) && clock_boot_us() < deadline_us)
+        (void)usleep(DRAIN_POLL_US);
 }
 
 /* --- All programs ------------------------------------------------------------------------------------------------- */

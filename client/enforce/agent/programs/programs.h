@@ -39,6 +39,9 @@ struct program_stream {
  * after `record_after_ms`, unless it is closed by then. Borrows `guard`. Fails with UNAVAILABLE. */
 lapse_result programs_open(const char *directory, uint32_t record_after_ms, struct lapse_guard *guard,
                            struct programs **programs, struct lapse_error *error) LAPSE_MUST_USE;
+/* Denies new connections and terminates all open ones, so that the agent can stop without an exposure. Blocks until the
+ * connected programs have confirmed, for at most 3 s. The HTTP listener must still be running. Accepts NULL. */
+void programs_drain(struct programs *programs);
 /* Closes all streams and rejects new ones. Accepts NULL. */
 void programs_stop(struct programs *programs);
 /* Call it after the guard and the streams have been closed. Accepts NULL. */
