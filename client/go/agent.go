@@ -46,7 +46,8 @@ const (
 	batchDelay   = 25 * time.Millisecond // Maximum time for which confirmations are collected. A termination sends them immediately.
 )
 
-// ErrUnavailable is wrapped by every error that results from an unreachable or misconfigured agent.
+// ErrUnavailable is wrapped by the error of a check that has no result, because the agent is unreachable, misconfigured
+// or overloaded, or has no contact with the cluster.
 var ErrUnavailable = errors.New("lapse: the agent is unavailable")
 
 // Config describes a program and its agent.

@@ -1,13 +1,11 @@
 package lapse
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
 )
 
 const tokenPrefix = "lps_"
@@ -28,8 +26,9 @@ func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 // With HTTP/2, this also fails the connection's other requests. The session is closed when the handler has returned
 // and, if the handler has hijacked the connection, has closed it. Hijacking makes the session recorded.
 //
-// A denied request receives status 401 or 403. The status is 503 while the agent is unavailable.
-// An upgrade to a protocol other than WebSocket is denied, because the requests inside such a tunnel would not be checked.
+// A denied request receives status 401 or 403. The status is 503 while Lapse is unavailable.
+// An upgrade to a protocol other than WebSocket is denied, because the requests inside such a tunnel would not be
+// checked. An offer to upgrade to h2c is removed instead, because some clients send it with every request.
 func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -39,7 +38,9 @@ func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handl
 				http.Error(w, "the server is misconfigured", http.StatusInternalServerError)
 				return
 			}
-			if upgrade := r.Header.Values("Upgrade"); len(upgrade) > 0 && !strings.EqualFold(strings.Join(upgrade, ","), "websocket") {
+			upgrade := strings.ToLower(strings.Join(r.Header.Values("Upgrade"), ","))
+			// PRI is the method with which a client starts h2c without an upgrade.
+			if (upgrade != "" && upgrade != "websocket" && upgrade != "h2c") || r.Method == "PRI" {
 				writeDenial(w, &DeniedError{Reason: "BAD_REQUEST"})
 				return
 			}
@@ -59,12 +60,23 @@ func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handl
 			session.Attach(conn)
 			r = r.WithContext(session.Context())
 			if token != "" {
-				r.Header = r.Header.Clone()
-				r.Header.Del("Authorization")
+				r.Header = withoutHeader(r.Header, "Authorization")
 			}
-			next.ServeHTTP(writer, r)
+			if upgrade == "h2c" {
+				r.Header = withoutHeader(r.Header, "Upgrade")
+			}
+			if r.ProtoMajor == 1 { // Other versions have no hijacking, so the handler receives the original writer.
+				w = writer
+			}
+			next.ServeHTTP(w, r)
 		})
 	}
+}
+
+func withoutHeader(header http.Header, name string) http.Header {
+	header = header.Clone()
+	header.Del(name)
+	return header
 }
 
 // bearerToken returns the Lapse token in the Authorization header, or "".
@@ -87,44 +99,4 @@ func writeDenial(w http.ResponseWriter, err error) {
 	default:
 		http.Error(w, "access denied: "+denied.Reason, http.StatusForbidden)
 	}
-}
-
-// A responseWriter keeps the session open for a hijacked connection, which can outlive its handler.
-type responseWriter struct {
-	http.ResponseWriter
-	session *Session
-	users   atomic.Int32 // The handler, and the hijacked connection.
-}
-
-func (w *responseWriter) release() {
-	if w.users.Add(-1) == 0 {
-		w.session.Close()
-	}
-}
-
-func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	hijacker, ok := w.ResponseWriter.(http.Hijacker)
-	if !ok {
-		return nil, nil, http.ErrNotSupported
-	}
-	if err := w.session.Record(); err != nil {
-		return nil, nil, err
-	}
-	conn, buffered, err := hijacker.Hijack()
-	if err != nil {
-		return nil, nil, err
-	}
-	w.users.Add(1)
-	return &Conn{Conn: conn, session: w.session, release: w.release}, buffered, nil
-}
-
-func (w *responseWriter) Flush() {
-	if flusher, ok := w.ResponseWriter.(http.Flusher); ok {
-		flusher.Flush()
-	}
-}
-
-// Unwrap supports http.ResponseController.
-func (w *responseWriter) Unwrap() http.ResponseWriter {
-	return w.ResponseWriter
 }

@@ -12,6 +12,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -246,9 +249,14 @@ func TestUnverifiedCertificateIsIgnored(t *testing.T) {
 func TestOnlyWebSocketUpgradesReachHandler(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	server := f.newServer(f.request, func(http.ResponseWriter, *http.Request) {})
+	server := f.newServer(f.request, func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Upgrade") != "" {
+			w.WriteHeader(http.StatusAccepted)
+		}
+	})
 	server.Start()
-	for protocols, status := range map[string]int{"WebSocket": 200, "h2c": 403, "websocket, h2c": 403, "websocket;h2c": 403} {
+	want := map[string]int{"WebSocket": 202, "h2c": 200, "SPDY/3.1": 403, "websocket, h2c": 403, "websocket;h2c": 403}
+	for protocols, status := range want {
 		request, _ := http.NewRequest(http.MethodGet, server.URL, nil)
 		request.Header["Upgrade"] = strings.Split(protocols, ";")
 		response, err := server.Client().Do(request)
@@ -257,6 +265,87 @@ func TestOnlyWebSocketUpgradesReachHandler(t *testing.T) {
 		}
 		f.expectResponse(response, status, "")
 	}
+}
+
+func listInterfaces(w http.ResponseWriter) string {
+	_, flusher := w.(http.Flusher)
+	_, hijacker := w.(http.Hijacker)
+	_, notifier := w.(http.CloseNotifier)
+	_, pusher := w.(http.Pusher)
+	_, readerFrom := w.(io.ReaderFrom)
+	_, stringWriter := w.(io.StringWriter)
+	return fmt.Sprint(flusher, hijacker, notifier, pusher, readerFrom, stringWriter)
+}
+
+func TestWriterKeepsOptionalInterfaces(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for _, usesHTTP2 := range []bool{false, true} {
+		server := f.newServer(f.request, func(w http.ResponseWriter, r *http.Request) {
+			if got, want := listInterfaces(w), r.Header.Get("Interfaces"); got != want {
+				t.Errorf("%s: got %s, want %s", r.Proto, got, want)
+			}
+		})
+		protected := server.Config.Handler
+		server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			r.Header.Set("Interfaces", listInterfaces(w))
+			protected.ServeHTTP(w, r)
+		})
+		server.EnableHTTP2 = usesHTTP2
+		server.StartTLS()
+		f.expectResponse(f.get(server, ""), http.StatusOK, "")
+	}
+}
+
+func TestTerminationKeepsSharedUpstreamConnection(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	finish := make(chan struct{})
+	upstream := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.(http.Flusher).Flush()
+		<-finish
+		io.WriteString(w, "complete")
+	}))
+	upstream.EnableHTTP2 = true
+	upstream.StartTLS()
+	defer upstream.Close()
+	bystander := f.get(upstream, "")
+	target, _ := url.Parse(upstream.URL)
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	proxy.Transport = upstream.Client().Transport
+	server := f.newServer(f.request, proxy.ServeHTTP)
+	server.Start()
+	defer f.get(server, "").Body.Close()
+	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")
+	close(finish)
+	f.expectResponse(bystander, http.StatusOK, "complete")
+}
+
+func TestSessionLastsUntilUpstreamDataIsSent(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	listener, err := net.Listen("tcp", "127.0.0.1:0") // The test never reads from its connections.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	upstream, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	session, err := f.agent.Begin(context.Background(), f.request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	httptrace.ContextClientTrace(session.Context()).GotConn(httptrace.GotConnInfo{Conn: upstream})
+	for written := 0; written == 0; { // The write fills all buffers and then times out, unless it starts too late.
+		upstream.SetWriteDeadline(time.Now().Add(500 * time.Millisecond))
+		written, _ = upstream.Write(make([]byte, 32<<20))
+	}
+	session.Close()
+	f.expectExit(exitExposed, "revoke", f.grant, "--reason", "laptop lost")
+	upstream.Close()
+	f.waitEnforced()
 }
 
 func TestMiddlewareRequiresConnContext(t *testing.T) {

@@ -35,6 +35,15 @@ func (e *DeniedError) Error() string {
 	return strings.TrimSuffix("lapse: access denied: "+e.Reason+": "+e.Detail, ": ")
 }
 
+// isUnavailable reports whether the reason describes the state of Lapse or of the program, and not the client's access.
+func (e *DeniedError) isUnavailable() bool {
+	switch e.Reason {
+	case "STARTING", "STALE", "FENCED", "FAILED", "BUSY", "CLUSTER_TIMEOUT", "NO_CONNECTION", "AGENT_LOST", "SHUTDOWN":
+		return true
+	}
+	return false
+}
+
 // A TerminatedError reports why a session was terminated.
 type TerminatedError struct {
 	Reason string // A reason from the agent, such as "REVOKED" or "EXPIRED", or else "AGENT_LOST" or "SHUTDOWN".
@@ -56,6 +65,8 @@ type Session struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
+	upstreams upstreams
+
 	mu     sync.Mutex
 	conns  []net.Conn
 	err    error
@@ -76,7 +87,7 @@ func FromContext(ctx context.Context) *Session {
 // Canceling ctx does not interrupt the check, because the agent could then start a session that is never closed.
 func (a *Agent) Begin(ctx context.Context, request Request) (*Session, error) {
 	s := &Session{agent: a}
-	s.ctx, s.cancel = context.WithCancel(context.WithValue(ctx, sessionKey{}, s))
+	s.ctx, s.cancel = context.WithCancel(s.upstreams.observe(context.WithValue(ctx, sessionKey{}, s)))
 	// Register the session first, because its termination can arrive before the response to the check.
 	if !a.register(s, request.Address) {
 		s.cancel()
@@ -84,19 +95,23 @@ func (a *Agent) Begin(ctx context.Context, request Request) (*Session, error) {
 	}
 	err := s.check(request)
 	var denied *DeniedError
-	if errors.As(err, &denied) {
-		s.release(false)
-		return nil, err
-	}
 	var terminated *TerminatedError
-	if err == nil && errors.As(s.Err(), &terminated) {
-		err = &DeniedError{Reason: terminated.Reason, Detail: terminated.Detail}
-	}
-	if err != nil {
+	switch {
+	case errors.As(err, &denied):
+		s.release(false)
+	case err != nil:
 		s.Close()
 		return nil, err
+	case errors.As(s.Err(), &terminated):
+		s.Close()
+		denied = &DeniedError{Reason: terminated.Reason, Detail: terminated.Detail}
+	default:
+		return s, nil
 	}
-	return s, nil
+	if denied.isUnavailable() {
+		return nil, fmt.Errorf("%w: %s", ErrUnavailable, strings.TrimSuffix(denied.Reason+": "+denied.Detail, ": "))
+	}
+	return nil, denied
 }
 
 // register adds a session to the current run, and returns false if there is none.
@@ -146,6 +161,9 @@ func (s *Session) check(request Request) error {
 }
 
 // Context returns a context that is canceled when the session is terminated or closed.
+//
+// The connections of outgoing HTTP requests that use this context are reset when they are closed, so a canceled request
+// leaves no data in the kernel's send buffer.
 func (s *Session) Context() context.Context {
 	return s.ctx
 }
@@ -201,14 +219,26 @@ func (s *Session) release(needsConfirmation bool) {
 	}
 	s.closed, s.conns = true, nil
 	s.cancel()
+	switch {
+	case !needsConfirmation:
+		s.agent.mu.Lock()
+		defer s.agent.mu.Unlock()
+		s.run.remove(s.name)
+	case s.upstreams.isDrained():
+		s.confirm(s.err != nil)
+	default:
+		go func() {
+			s.upstreams.waitDrained()
+			s.confirm(true)
+		}()
+	}
+}
+
+func (s *Session) confirm(isUrgent bool) {
 	s.agent.mu.Lock()
 	defer s.agent.mu.Unlock()
-	if !needsConfirmation {
-		s.run.remove(s.name)
-		return
-	}
 	s.agent.queueConfirmation(s.run, s.name)
-	if s.err != nil {
+	if isUrgent {
 		s.run.requestFlush()
 	}
 }
@@ -229,12 +259,22 @@ func (s *Session) terminate(err *TerminatedError) {
 
 // reset closes the socket below conn. Closing a TLS connection itself would block while its peer does not read.
 func reset(conn net.Conn) {
+	socket := socketOf(conn)
+	resetOnClose(socket)
+	socket.Close()
+}
+
+// socketOf returns the connection below all wrappers.
+func socketOf(conn net.Conn) net.Conn {
 	if wrapper, ok := conn.(interface{ NetConn() net.Conn }); ok {
-		reset(wrapper.NetConn())
-		return
+		return socketOf(wrapper.NetConn())
 	}
-	if tcp, ok := conn.(interface{ SetLinger(int) error }); ok {
+	return conn
+}
+
+// resetOnClose makes Close discard the data in the kernel's send buffer.
+func resetOnClose(socket net.Conn) {
+	if tcp, ok := socket.(interface{ SetLinger(int) error }); ok {
 		tcp.SetLinger(0) // This fails only if the connection is already closed.
 	}
-	conn.Close()
 }

@@ -1,4 +1,5 @@
-// The client of the agent's session protocol. A run is one registration of the program, and lasts as long as its event stream.
+// The client of the agent's session protocol. A run is one registration of the program, and lasts as long as its event
+// stream.
 import { createHash } from "node:crypto";
 import dgram from "node:dgram";
 import { once } from "node:events";
@@ -6,7 +7,7 @@ import http from "node:http";
 import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { DeniedError, Session, UnavailableError, terminate } from "./session.js";
+import { DeniedError, Session, UnavailableError, reportError, terminate } from "./session.js";
 
 const DEFAULT_ADDRESS = "http://127.0.0.1:7480";
 const SILENCE_TIMEOUT_MS = 5000; // The agent sends a keepalive twice a second.
@@ -20,7 +21,11 @@ const BATCH_DELAY_MS = 25; // Maximum time for which confirmations are collected
 const ADDRESS_LENGTH_MAX = 45;
 const LOCK_PORT = 7480; // A UDP port, on which no data is exchanged.
 
-export const reportError = Symbol("reportError");
+// The reasons for a denial or a termination that describe the state of Lapse or of the program, and not the client's
+// access.
+const UNAVAILABLE_REASONS = new Set(
+  "STARTING STALE FENCED FAILED BUSY CLUSTER_TIMEOUT NO_CONNECTION AGENT_LOST SHUTDOWN".split(" "),
+);
 
 export async function connect({
   program,
@@ -52,8 +57,8 @@ function parseAddress(address) {
   return { host, port };
 }
 
-// Registration confirms that the previous process has no connections. To prove that, bind a loopback address that is derived
-// from the program's name. The kernel releases it only when its process exits.
+// Registration confirms that the previous process has no connections. To prove that, bind a loopback address that is
+// derived from the program's name. The kernel releases it only when its process exits.
 async function reserveName(program, agentAddress) {
   const hash = createHash("sha256").update(`${agentAddress} ${program}`).digest();
   const lock = dgram
@@ -64,6 +69,11 @@ async function reserveName(program, agentAddress) {
     throw new Error(`cannot reserve the program name "${program}"; stop the process that uses it`, { cause });
   });
   return lock;
+}
+
+function createDenial({ reason, detail }) {
+  if (!UNAVAILABLE_REASONS.has(reason)) return new DeniedError(reason, detail);
+  return new UnavailableError(["access cannot be checked", reason, detail].filter(Boolean).join(": "));
 }
 
 async function readBody(response) {
@@ -87,6 +97,7 @@ class Run {
   isLost = false;
   sessions = new Map(); // The sessions that are open or whose confirmation is in progress, by name.
   #target;
+  #onError;
   #sequence = 0;
   #onDrained;
   #closed = []; // The names of the closed sessions that are not in a batch yet.
@@ -96,8 +107,9 @@ class Run {
   #checks = new http.Agent({ keepAlive: true, maxSockets: POOL_SIZE, timeout: IDLE_TIMEOUT_MS });
   #confirmations = new http.Agent({ keepAlive: true, maxSockets: POOL_SIZE, timeout: IDLE_TIMEOUT_MS });
 
-  constructor(target) {
+  constructor({ target, onError }) {
     this.#target = target;
+    this.#onError = onError;
   }
 
   async begin(access) {
@@ -105,7 +117,8 @@ class Run {
     const name = `${address} #${++this.#sequence}`.trim();
     const session = new Session({
       onRecord: () => this.#record(name),
-      onClose: () => {
+      onError: this.#onError,
+      onConfirm: () => {
         this.queueConfirmation(name);
         if (session.signal.aborted) this.flush();
       },
@@ -121,11 +134,11 @@ class Run {
     }
     if (decision.permit !== true) {
       this.#remove(name);
-      throw new DeniedError(decision.reason, decision.detail);
+      throw createDenial(decision);
     }
     if (session.signal.aborted) {
       session.close();
-      throw new DeniedError(session.signal.reason.reason, session.signal.reason.detail);
+      throw createDenial(session.signal.reason);
     }
     return Object.assign(session, { subject: decision.subject, grant: decision.grant });
   }
@@ -161,7 +174,8 @@ class Run {
     this.#confirmations.destroy();
   }
 
-  // Reports that one session or an array of sessions is closed. Retries until the agent has accepted the report or the run is over.
+  // Reports that one session or an array of sessions is closed. Retries until the agent has accepted the report or the
+  // run is over.
   async #confirm(ended) {
     while (!this.isLost) {
       const message = { program: this.id, ended };
@@ -259,7 +273,7 @@ class Agent {
   // The next registration confirms those sessions, so it must not start earlier.
   async #serveRun() {
     const { program, target } = this.#options;
-    const run = new Run(target);
+    const run = new Run(this.#options);
     const request = http.get({
       ...target,
       agent: false,

@@ -1,10 +1,10 @@
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
 
 export interface ConnectOptions {
   /**
-   * The program's name. It must be unique among the processes that use the agent, and must stay the same across restarts,
-   * because a restart confirms that the connections of the previous process are closed.
+   * The program's name. It must be unique among the processes that use the agent, and must stay the same across
+   * restarts, because a restart confirms that the connections of the previous process are closed.
    */
   program: string;
   /** `http://HOST:PORT` or `unix:/PATH`. The default is `$LAPSE_AGENT`, or else `http://127.0.0.1:7480`. */
@@ -57,18 +57,24 @@ export interface Session {
   /** Is aborted with a TerminatedError when the session is terminated. */
   readonly signal: AbortSignal;
   /**
-   * Adds a socket that is reset when the session is terminated, and returns it. A reset discards the kernel's send buffer.
-   * A socket from `tls.connect` can be reset only if it was created with the option `socket`, and is otherwise closed normally.
+   * Adds a socket that is reset when the session is terminated, and returns it. A reset discards the kernel's send
+   * buffer. A socket from `tls.connect` can be reset only if it was created with the option `socket`, and is otherwise
+   * closed normally.
    */
   attach<T extends Socket>(socket: T): T;
   /**
-   * Makes the agent record the session in the audit log. Otherwise, a short session that is not terminated is only counted as a
-   * use of its grant. protectUpgrades and protectConnections call this method. Rejects with an UnavailableError.
+   * Makes the agent record the session in the audit log. Otherwise, a short session that is not terminated is only
+   * counted as a use of its grant. The package calls this method for upgrades and connections. Rejects with an
+   * UnavailableError.
    */
   record(): Promise<void>;
+  /** Keeps an open session open until the promise has settled. Returns a promise with the same result. */
+  track<T>(promise: Promise<T>): Promise<T>;
+  /** Declares that a handler that returns no promise has no work left, apart from tracked promises. */
+  markFinished(): void;
   /**
-   * Confirms that all work of the session has stopped. A revocation waits up to 3 seconds for this call, and then reports an
-   * exposure. Further calls have no effect.
+   * Confirms that all work of a session from `begin` has stopped, as soon as its tracked promises have settled. A
+   * revocation waits up to 3 seconds for the confirmation, and then reports an exposure. Further calls have no effect.
    */
   close(): void;
 }
@@ -76,32 +82,49 @@ export interface Session {
 type Describe<T> = Access | ((client: T) => Access | Promise<Access>);
 
 /**
- * Returns a request listener for `node:http` or `node:https` that runs each request in a session.
+ * Runs every request and every upgrade of a `node:http` or `node:https` server in a session, and returns the server. It
+ * covers all listeners, including those that are added later. Throws a TypeError for any other kind of server.
  *
- * Unless `access` supplies them, the listener adds the client's address, its verified certificate, and a Lapse token from the
- * Authorization header. It removes such a token from `request.headers`. A denied request receives status 401 or 403. The status
- * is 503 while the agent is unavailable.
+ * Unless `access` supplies them, the function adds the client's address, its verified certificate, and a Lapse token
+ * from the Authorization header. It removes such a token from `request.headers`. A denied request receives status 401
+ * or 403. The status is 503 while Lapse is unavailable. An upgrade to a protocol other than WebSocket is denied.
  *
- * When the session is terminated, the client's connection is reset. The session is closed when the request and the response
- * have closed and the handler's promise has settled, so the handler must await all work that it starts.
+ * When the session is terminated, the client's connection is reset. The session is closed when the response or the
+ * upgraded connection has closed and the handler has finished. README.md defines when a handler counts as finished.
  */
-export function protectRequests(
-  agent: Agent,
-  access: Describe<IncomingMessage>,
-  handler: (request: IncomingMessage, response: ServerResponse, session: Session) => unknown,
-): (request: IncomingMessage, response: ServerResponse) => void;
+export function protectServer<T extends Server>(agent: Agent, access: Describe<IncomingMessage>, server: T): T;
 
 /**
- * Like protectRequests, for the `upgrade` and `connect` events of an HTTP server. The session lasts until the socket closes.
- * An upgrade to a protocol other than WebSocket is denied, because the requests inside such a tunnel would not be checked.
+ * Returns the session of a request, or of a socket of ws or Socket.IO whose server has an adapter.
+ * Throws if the object has no session.
  */
-export function protectUpgrades(
-  agent: Agent,
-  access: Describe<IncomingMessage>,
-  handler: (request: IncomingMessage, socket: Socket, head: Buffer, session: Session) => unknown,
-): (request: IncomingMessage, socket: Socket, head: Buffer) => void;
+export function sessionOf(requestOrSocket: object): Session;
 
-/** Like protectRequests, for the connections of a `node:net` or `node:tls` server. A denied connection is closed. */
+/**
+ * Tracks the handlers and middleware of an Express 4 or 5 application, including its routers and mounted applications.
+ * A rejected promise is passed to `next`. protectServer calls this function itself if the application is a listener of
+ * the server.
+ */
+export function trackExpress<T extends Function>(app: T): T;
+
+/** Tracks the handlers and hooks of a Fastify 4 or 5 instance. Call it first. It throws if a route already exists. */
+export function trackFastify<T extends object>(app: T): T;
+
+/** Tracks the `connection` listeners of a ws WebSocketServer, and all listeners of its sockets. */
+export function trackWebSockets<T extends object>(server: T): T;
+
+/**
+ * Tracks the `connection` listeners of a Socket.IO server (4.6 or later), and all listeners of its sockets. The session
+ * of a client's first request lasts until the client disconnects, also with long polling. Throws unless `io` is
+ * attached to an HTTP server.
+ */
+export function trackSocketIo<T extends object>(io: T): T;
+
+/**
+ * Returns a connection listener for a `node:net` or `node:tls` server. A denied connection is closed. The session is
+ * closed when the socket has closed and the handler has returned, so the handler must be an async function that awaits
+ * all work that it starts.
+ */
 export function protectConnections(
   agent: Agent,
   access: Describe<Socket>,
@@ -120,5 +143,5 @@ export class TerminatedError extends Error {
   readonly detail: string;
 }
 
-/** The agent is unreachable or misconfigured. */
+/** The agent is unreachable, misconfigured or overloaded, or has no contact with the cluster. */
 export class UnavailableError extends Error {}

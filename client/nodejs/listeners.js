@@ -1,33 +1,46 @@
-// Listeners for the servers of node:http, node:https, node:net and node:tls that run a handler in a session.
-import { STATUS_CODES } from "node:http";
+// Runs the requests and connections of the servers of node:http, node:https, node:net and node:tls in sessions.
+import http from "node:http";
+import https from "node:https";
 
-import { reportError } from "./agent.js";
-import { DeniedError, UnavailableError } from "./session.js";
+import { isExpressApplication, trackExpress } from "./adapters.js";
+import { callHandler, sessions, wrapListeners } from "./handlers.js";
+import { DeniedError, UnavailableError, detach, hasUnfinishedHandler, reportError, resetSockets } from "./session.js";
 
-export function protectRequests(agent, access, handler) {
-  return (request, response) =>
-    serve(agent, request.socket, {
-      messages: [request, response],
-      describe: () => describeRequest(access, request),
-      handle: (session) => handler(request, response, session),
-      deny: ({ status, headers, body }) => response.writeHead(status, headers).end(body),
-    });
+const UNFINISHED_WARNING_MS = 10000; // Time from the close of a connection until an unfinished handler is reported.
+
+// The events with which an HTTP server passes a request to the application.
+const SERVE_BY_EVENT = new Map([
+  ["request", serveRequest],
+  ["checkContinue", serveRequest],
+  ["checkExpectation", serveRequest],
+  ["upgrade", serveUpgrade],
+  ["connect", serveUpgrade],
+]);
+
+export function protectServer(agent, access, server) {
+  if (!(server instanceof http.Server || server instanceof https.Server))
+    throw new TypeError("protectServer requires a server of node:http or node:https");
+  server.listeners("request").filter(isExpressApplication).forEach(trackExpress);
+  wrapListeners(server, (event, listener) => SERVE_BY_EVENT.has(event) && trackServerListener(listener));
+  // Socket.IO removes the listeners that this method returns, and later calls them itself. They must remain wrapped.
+  server.listeners = server.rawListeners;
+  // Every listener receives its events through this method, regardless of when and how it was added.
+  const emit = server.emit;
+  server.emit = (event, ...args) => {
+    const dispatch = () => emit.call(server, event, ...args);
+    if (!SERVE_BY_EVENT.has(event)) return dispatch();
+    SERVE_BY_EVENT.get(event)(agent, access, dispatch, ...args);
+    return true;
+  };
+  return server;
 }
 
-export function protectUpgrades(agent, access, handler) {
-  return (request, socket, head) =>
-    serve(agent, socket.on("error", ignore), {
-      describe: () => describeUpgrade(access, request),
-      handle: (session) => handler(request, socket, head, session),
-      deny: ({ status, headers, body }) => {
-        const lines = Object.entries({ ...headers, Connection: "close" }).map(
-          ([name, value]) => `${name}: ${value}\r\n`,
-        );
-        socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join("")}\r\n${body}`, () =>
-          socket.destroy(),
-        );
-      },
-    });
+// Replaces protectRequests and protectUpgrades of release 0.5.0.
+export function rejectListenerProtection() {
+  throw new TypeError(
+    "protectRequests and protectUpgrades have been removed, because other listeners of the server bypassed them; " +
+      "use protectServer(agent, access, server)",
+  );
 }
 
 export function protectConnections(agent, access, handler) {
@@ -39,21 +52,96 @@ export function protectConnections(agent, access, handler) {
     });
 }
 
+let listenerDepth = 0; // The number of server listeners on the call stack.
+
+function trackServerListener(listener) {
+  return function (request, ...args) {
+    const session = sessions.get(request);
+    try {
+      const isDelegate = listenerDepth++ > 0;
+      const call = () => listener.call(this, request, ...args);
+      callHandler(session, call, { isDelegate, onRejected: (error) => failConnection(session, request.socket, error) });
+    } finally {
+      listenerDepth--;
+    }
+  };
+}
+
+function failConnection(session, socket, error) {
+  if (!socket.destroyed) session[reportError](error);
+  socket.destroy();
+}
+
+function serveRequest(agent, access, dispatch, request, response) {
+  serve(agent, request.socket, {
+    request,
+    response,
+    describe: () => describeRequest(access, request),
+    handle(session) {
+      observeEnd(response, () => session.markFinished());
+      dispatch();
+    },
+    deny: ({ status, headers, body }) => response.writeHead(status, headers).end(body),
+  });
+}
+
+// Calls `onEnd` when the application ends the response or pipes a stream into it, even if the client has disconnected.
+function observeEnd(response, onEnd) {
+  const observe = (end) =>
+    function (...args) {
+      onEnd();
+      return end.apply(this, args);
+    };
+  // Middleware such as compression replaces the method, and does not call the original if the client has disconnected.
+  let end = observe(response.end);
+  Object.defineProperty(response, "end", {
+    configurable: true,
+    get: () => end,
+    set: (value) => (end = observe(value)),
+  });
+  response.once("pipe", onEnd);
+}
+
+function serveUpgrade(agent, access, dispatch, request, socket) {
+  serve(agent, socket.on("error", ignore), {
+    request,
+    describe: () => describeUpgrade(access, request),
+    handle(session) {
+      observeRejection(socket, () => session.markFinished());
+      if (!dispatch()) socket.destroy();
+    },
+    deny({ status, headers, body }) {
+      const lines = Object.entries({ ...headers, Connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
+      const head = `HTTP/1.1 ${status} ${http.STATUS_CODES[status]}\r\n${lines.join("")}`;
+      socket.end(`${head}\r\n${body}`, () => socket.destroy());
+    },
+  });
+}
+
+// Calls `onRejected` if the socket closes before the application has accepted the upgrade.
+function observeRejection(socket, onRejected) {
+  const write = socket.write;
+  socket.once("close", onRejected).write = (data, ...args) => {
+    socket.write = write;
+    if (!/^HTTP\/1\.[01] [345]/.test(data)) socket.off("close", onRejected);
+    return socket.write(data, ...args);
+  };
+}
+
 // A socket's error also closes it. Without a listener, the error would terminate the process.
 function ignore() {}
 
 async function describeClient(access, client, socket) {
   const address = socket.remoteAddress;
-  // An unauthorized socket can have a certificate that no trusted CA has signed. So can an authorized socket whose client has
-  // started a renegotiation. Node.js has no public way to detect that, but counts renegotiations in the field "handshakes".
+  // An unauthorized socket can have a certificate that no trusted CA has signed. So can an authorized socket whose
+  // client has started a renegotiation. Node.js has no public way to detect that, but counts renegotiations in the
+  // field "handshakes".
   const isVerified = socket.authorized && socket._handle?.handshakes === 0;
   const certificate = isVerified ? socket.getPeerX509Certificate()?.toString() : undefined;
   return { address, certificate, ...(typeof access === "function" ? await access(client) : access) };
 }
 
 async function describeRequest(access, request) {
-  if (request.httpVersionMajor !== 1)
-    throw new Error("node:http2 is not supported, because its sockets cannot be reset");
   const described = await describeClient(access, request, request.socket);
   const [, token] = /^Bearer +(lps_\S*)$/i.exec(request.headers.authorization ?? "") ?? [];
   if (token) delete request.headers.authorization;
@@ -77,25 +165,41 @@ function denialOf(error) {
   return { status: 401, headers: { ...headers, "WWW-Authenticate": 'Bearer realm="lapse"' }, body };
 }
 
-// Resolves when the socket has closed, or when both the request and the response have. A request's body can continue after its
-// response is complete. A pipelined response emits no event if its socket closes first.
-function waitClosed(socket, messages) {
+// Resolves when the socket has closed, or when both the request and the response have. A request's body can continue
+// after its response is complete. A pipelined response emits no event if its socket closes first.
+function waitClosed(session, socket, request, response) {
   return new Promise((resolve) => {
-    const onClose = () => {
-      socket.off("close", onClose);
+    const onSocketClose = () => {
+      // The client has abandoned its request. Discard the queued part before the handler closes its upstream sockets
+      // normally.
+      if (response && !response.writableEnded) session[resetSockets]();
       resolve();
     };
-    socket.on("close", onClose);
+    socket.prependOnceListener("close", onSocketClose);
+    if (!response) return;
     const waitMessage = (message) => message.destroyed || new Promise((resolve) => message.on("close", resolve));
-    if (messages) Promise.all(messages.map(waitMessage)).then(onClose);
+    Promise.all([request, response].map(waitMessage)).then(() => {
+      // The handler may still be running, but a load balancer can now use the connection for another client.
+      session[detach](socket.off("close", onSocketClose));
+      resolve();
+    });
   });
 }
 
-async function serve(agent, socket, { messages, describe, handle, deny }) {
+function warnIfUnfinished(session, request) {
+  if (!session[hasUnfinishedHandler]) return;
+  const message =
+    `the handler of ${request.method} ${request.url.split("?")[0]} has not finished, so its session is still open ` +
+    `${UNFINISHED_WARNING_MS} ms after its connection closed; return a promise, end the response, or use an adapter`;
+  const warn = () => session[hasUnfinishedHandler] && session[reportError](new Error(message));
+  setTimeout(warn, UNFINISHED_WARNING_MS).unref();
+}
+
+async function serve(agent, socket, { request, response, describe, handle, deny }) {
   let session;
   try {
     session = await agent.begin(await describe());
-    if (!messages) await session.record(); // The session is a whole connection, not a request.
+    if (!response) await session.record(); // The session is a whole connection, not a request.
   } catch (error) {
     session?.close();
     const denial = denialOf(error);
@@ -103,14 +207,15 @@ async function serve(agent, socket, { messages, describe, handle, deny }) {
     return deny(denial);
   }
   if (!session.attach(socket).destroyed) {
-    const closed = waitClosed(socket, messages);
+    if (request) sessions.set(request, session);
+    const closed = waitClosed(session, socket, request, response);
     try {
       await handle(session);
     } catch (error) {
-      if (!socket.destroyed) agent[reportError](error);
-      socket.destroy();
+      failConnection(session, socket, error);
     }
     await closed;
+    warnIfUnfinished(session, request);
   }
   session.close();
 }

@@ -25,56 +25,123 @@ export class UnavailableError extends Error {
 
 // Closes a socket synchronously, and discards the data in the kernel's send buffer.
 function reset(socket) {
-  // libuv fails to reset a socket while its FIN is pending, and then leaks it. The program has written all its data by then.
+  // libuv fails to reset a socket while its FIN is pending, and then leaks it. The program has written all its data by
+  // then.
   const isSendingFin = socket.writableEnded && !socket.writableFinished && socket.writableLength === 0;
   if (!socket.destroyed && !socket.connecting && socket.remoteFamily && !isSendingFin) {
     if (!socket.encrypted) socket.resetAndDestroy();
-    // Node.js has no public way to reset a TLS socket. This flag makes its TCP socket reset when the TLS socket is destroyed.
-    // Resetting the TCP socket directly would suppress the TLS socket's close event in Node.js 18.
+    // Node.js has no public way to reset a TLS socket. This flag makes its TCP socket reset when the TLS socket is
+    // destroyed. Resetting the TCP socket directly would suppress the TLS socket's close event in Node.js 18.
     else if (socket._parent) socket._parent.resetAndClosing = true;
   }
   socket.destroy();
 }
 
+// The keys of the members of Session that are private to the package.
 export const terminate = Symbol("terminate");
+export const detach = Symbol("detach");
+export const resetSockets = Symbol("resetSockets");
+export const isActive = Symbol("isActive");
+export const beginHandler = Symbol("beginHandler");
+export const reportError = Symbol("reportError");
+export const hasUnfinishedHandler = Symbol("hasUnfinishedHandler");
 
+// A session is confirmed when it has been closed, its tracked promises have settled, and its handlers have finished.
 export class Session {
   subject;
   grant;
   #controller = new AbortController();
-  #sockets = [];
+  #sockets = new Set();
+  #promises = 0; // The number of tracked promises that are pending.
+  #handlers = new Set(); // The handlers that have been called and have given no evidence that they have finished.
+  #isMarkedFinished = false;
+  #isClosed = false;
   #onRecord;
-  #onClose; // Undefined once the session is closed.
+  #onConfirm; // Undefined once the session is confirmed.
 
-  constructor({ onRecord, onClose }) {
+  constructor({ onRecord, onConfirm, onError }) {
     this.#onRecord = onRecord;
-    this.#onClose = onClose;
+    this.#onConfirm = onConfirm;
+    this[reportError] = onError;
   }
 
   get signal() {
     return this.#controller.signal;
   }
 
+  // True while new work may start in the session.
+  get [isActive]() {
+    return !this.signal.aborted && this.#onConfirm !== undefined;
+  }
+
+  get [hasUnfinishedHandler]() {
+    return this.#handlers.size > 0 && !this.#isMarkedFinished;
+  }
+
   attach(socket) {
-    if (this.signal.aborted || !this.#onClose) reset(socket);
-    else this.#sockets.push(socket);
+    if (this[isActive]) this.#sockets.add(socket);
+    else reset(socket);
     return socket;
+  }
+
+  [detach](socket) {
+    this.#sockets.delete(socket);
   }
 
   record() {
     return this.#onRecord();
   }
 
+  track(promise) {
+    this.#promises++;
+    return Promise.resolve(promise).finally(() => {
+      this.#promises--;
+      this.#confirmSoon();
+    });
+  }
+
+  markFinished() {
+    this.#isMarkedFinished = true;
+    this.#confirmSoon();
+  }
+
+  // Registers a running handler, and returns the function that marks it as finished. If `isDelegate` is true, the
+  // earlier handlers have passed the request to this handler, and count as finished.
+  [beginHandler](isDelegate) {
+    const finish = () => {
+      if (this.#handlers.delete(finish)) this.#confirmSoon();
+    };
+    if (isDelegate) this.#handlers.clear();
+    this.#handlers.add(finish);
+    return finish;
+  }
+
   close() {
-    this.#onClose?.();
-    this.#onClose = undefined;
-    this.#sockets = [];
+    this.#isClosed = true;
+    this.#confirmIfIdle();
+  }
+
+  [resetSockets]() {
+    this.#sockets.forEach(reset);
+    this.#sockets.clear();
   }
 
   [terminate](reason, detail) {
-    if (!this.#onClose) return;
+    if (!this.#onConfirm) return;
     // Reset first. An aborted handler could close a socket normally, and the kernel would then send its buffer.
-    this.#sockets.splice(0).forEach(reset);
+    this[resetSockets]();
     this.#controller.abort(new TerminatedError(reason, detail));
+  }
+
+  // The delay lets a framework call its next handler, such as an error handler, inside the session.
+  #confirmSoon() {
+    if (this.#isClosed) setImmediate(() => this.#confirmIfIdle());
+  }
+
+  #confirmIfIdle() {
+    if (this.#promises > 0 || this[hasUnfinishedHandler]) return;
+    this.#onConfirm?.();
+    this.#onConfirm = undefined;
+    this.#sockets.clear();
   }
 }

@@ -7,6 +7,7 @@ test_packages.py --benchmark prints the latency that the packages add to a reque
 import contextlib
 import fcntl
 import os
+import select
 import signal
 import socket
 import socketserver
@@ -51,12 +52,12 @@ class UpgradeOrEndlessResponse(EndlessResponse):
         self.request.sendall(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 
 
-class SlowClient:
-    """A client that stops reading, so that data accumulates in the server's send buffer."""
+class SlowReader:
+    """A connection that is not read, so that data accumulates in the peer's send buffer."""
 
-    def __init__(self, port, request):
-        self.socket = socket.create_connection(("127.0.0.1", port), harness.WAIT_TIMEOUT_S)
-        self.socket.sendall(request.encode())
+    def __init__(self, connection):
+        self.socket = connection
+        self.socket.settimeout(harness.WAIT_TIMEOUT_S)
 
     def is_receiving_orders(self):
         with contextlib.suppress(ConnectionResetError), self.socket.makefile("rb") as lines:
@@ -68,7 +69,7 @@ class SlowClient:
         return struct.unpack("i", fcntl.ioctl(self.socket, termios.FIONREAD, bytes(4)))[0]
 
     def count_unsent(self):
-        """Returns the number of bytes in the send buffer of the server's socket."""
+        """Returns the number of bytes in the send buffer of the peer's socket."""
         ports = f"sport = :{self.socket.getpeername()[1]} and dport = :{self.socket.getsockname()[1]}"
         return int(run("ss", "-Htn", ports).stdout.split()[2])
 
@@ -109,9 +110,9 @@ class AgentCase(test_programs.ProgramsCase, unittest.TestCase):
 class Packages(AgentCase):
     def start(self, *command):
         settings = [f"{name}={value}" for name, value in self.environment.items() if name.startswith("LAPSE_")]
-        program = Process(self.id(), self.cluster.dir, "env", *settings, *command).start()
-        self.addCleanup(program.stop, signal.SIGKILL)
-        return program
+        self.program = Process(self.id(), self.cluster.dir, "env", *settings, *command).start()
+        self.addCleanup(self.program.stop, signal.SIGKILL)
+        return self.program
 
     def start_http_proxy(self, *command):
         """Returns the proxy's port."""
@@ -126,8 +127,8 @@ class Packages(AgentCase):
 
     def try_client(self, port, request):
         with contextlib.suppress(ConnectionRefusedError):
-            client = SlowClient(port, request)
-            self.addCleanup(client.socket.close)
+            client = SlowReader(self.enterContext(socket.create_connection(("127.0.0.1", port))))
+            client.socket.sendall(request.encode())
             return client if client.is_receiving_orders() else None
         return None
 
@@ -157,6 +158,72 @@ class Packages(AgentCase):
 
     def test_G5_nodejs_listener_sends_nothing_after_a_revocation(self):
         self.assert_nothing_arrives_after_revocation(self.start_http_proxy("node", NODEJS / "examples/http-proxy.js"))
+
+    def assert_nothing_reaches_target_after_revocation(self, command, headers, response=b""):
+        """Sends data faster than the target reads it, so that it accumulates in the proxy's upstream send buffer."""
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        listener.settimeout(harness.WAIT_TIMEOUT_S)
+        (port,) = free_ports(1)
+        self.start(*command, f"127.0.0.1:{port}", f"127.0.0.1:{listener.getsockname()[1]}")
+        for disconnects_first in False, True:
+            with self.subTest(disconnects_first=disconnects_first):
+                grant = self.cluster.request_active(resource="web/reports", actions=["read"])
+                token = self.cluster.said("dev1", "token", grant.id).strip()
+                request = f"POST / HTTP/1.1\r\nHost: reports\r\nAuthorization: Bearer {token}\r\n{headers}\r\n\r\n"
+
+                def connect():
+                    with contextlib.suppress(ConnectionRefusedError):
+                        client = self.enterContext(
+                            socket.create_connection(("127.0.0.1", port), harness.WAIT_TIMEOUT_S)
+                        )
+                        client.sendall(request.encode() + (b"" if response else b"first"))
+                        return (
+                            listener in select.select([listener, client], [], [], harness.WAIT_TIMEOUT_S)[0] and client
+                        )
+
+                client = eventually("the proxy forwards the request", connect)
+                target = SlowReader(self.enterContext(listener.accept()[0]))
+                if response:
+                    target.socket.sendall(response)
+                    self.assertIn(b" 101 ", client.recv(4096))
+                client.sendall(bytes(400_000))
+                eventually("the proxy has unsent data", lambda: target.count_unsent() > 100_000)
+                if disconnects_first:
+                    client.close()
+                self.assertIn("ENFORCED", self.revoke(grant))
+                delivered = target.count_delivered()
+                self.assertLessEqual(
+                    target.read_to_end(delivered), delivered, "G5: data arrived after a successful revocation"
+                )
+
+    def test_G5_go_example_forwards_nothing_after_a_revocation(self):
+        command = [build_go_example("httpproxy")]
+        self.assert_nothing_reaches_target_after_revocation(command, "Content-Length: 1000000")
+
+    def test_G5_go_example_forwards_no_websocket_message_after_a_revocation(self):
+        command, upgrade = [build_go_example("httpproxy")], "Connection: Upgrade\r\nUpgrade: websocket"
+        response = f"HTTP/1.1 101 Switching Protocols\r\n{upgrade}\r\n\r\n".encode()
+        self.assert_nothing_reaches_target_after_revocation(command, upgrade, response)
+
+    def test_G5_nodejs_example_forwards_nothing_after_a_revocation(self):
+        command = ["node", NODEJS / "examples/http-proxy.js"]
+        self.assert_nothing_reaches_target_after_revocation(command, "Content-Length: 1000000")
+
+    def test_examples_confirm_their_sessions_before_they_exit(self):
+        grant = self.cluster.request_active(resource="web/reports", actions=["read"])
+        request = (
+            f"GET / HTTP/1.0\r\nAuthorization: Bearer {self.cluster.said('dev1', 'token', grant.id).strip()}\r\n\r\n"
+        )
+        for command in [build_go_example("httpproxy")], ["node", NODEJS / "examples/http-proxy.js"]:
+            with self.subTest(command=command):
+                port = self.start_http_proxy(*command)
+                eventually("the client receives data", lambda: self.try_client(port, request))
+                self.assertEqual(self.program.stop(), 0)
+                self.assertIn(
+                    "ENFORCED", self.cluster.said("operator", "lock", "resource", "web/reports", "--reason", "test")
+                )
+                self.cluster.lapse("operator", "unlock", "resource:web/reports", "--reason", "test")
+        self.assertIn("ENFORCED", self.revoke(grant))
 
     def test_nodejs_example_confirms_a_request_that_its_target_upgrades(self):
         port = self.start_http_proxy("node", NODEJS / "examples/http-proxy.js")

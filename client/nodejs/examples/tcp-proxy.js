@@ -1,6 +1,7 @@
 // A TCP proxy for clients that authenticate with TLS certificates.
 //
 //     node tcp-proxy.js PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY CA-FILE
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import net from "node:net";
 import { pipeline } from "node:stream/promises";
@@ -17,4 +18,9 @@ const listener = protectConnections(agent, { resource, action: "connect" }, asyn
   await Promise.allSettled([pipeline(client, target), pipeline(target, client)]);
   target.destroy();
 });
-tls.createServer({ cert, key, ca, requestCert: true }, listener).listen(port, "127.0.0.1");
+const server = tls.createServer({ cert, key, ca, requestCert: true }, listener).listen(port, "127.0.0.1");
+
+await Promise.race([once(process, "SIGTERM"), once(process, "SIGINT")]);
+server.close();
+await agent.close(); // Terminates the sessions, and confirms them.
+process.exit();

@@ -1,15 +1,23 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { createReadStream, readFileSync } from "node:fs";
 import http from "node:http";
+import http2 from "node:http2";
 import https from "node:https";
 import net from "node:net";
 import test from "node:test";
 import tls from "node:tls";
 import { promisify } from "node:util";
 
-import { UnavailableError, connect, protectConnections, protectRequests, protectUpgrades } from "@lapse/session";
+import {
+  UnavailableError,
+  connect,
+  protectConnections,
+  protectRequests,
+  protectServer,
+  sessionOf,
+} from "@lapse/session";
 
 import { eventually, get, lapse, pkiFile, withFixture } from "./fixture.js";
 
@@ -22,6 +30,12 @@ const credentials = (name) => ({
   key: readFileSync(pkiFile(`${name}.key`)),
 });
 
+// Returns a server that accepts any client certificate, and responds with the session's subject.
+function createHttpsServer(ca) {
+  const options = { ...credentials("node1"), ca, requestCert: true, rejectUnauthorized: false };
+  return https.createServer(options, (request, response) => response.end(sessionOf(request).subject));
+}
+
 // Sends a request, and returns the socket and the first data that it receives.
 async function send(port, request) {
   const socket = net.connect(port, "127.0.0.1").on("error", () => {});
@@ -32,12 +46,12 @@ async function send(port, request) {
 test("a revocation waits for the handler", () =>
   withFixture(async ({ agent, access, grant, revoke, listen }) => {
     let finish, signal;
-    const listener = protectRequests(agent, access, (request, response, session) => {
-      signal = session.signal;
+    const server = http.createServer((request, response) => {
+      signal = sessionOf(request).signal;
       response.flushHeaders();
       return new Promise((resolve) => (finish = resolve));
     });
-    const [socket] = await send(await listen(http.createServer(listener)), REQUEST);
+    const [socket] = await send(await listen(protectServer(agent, access, server)), REQUEST);
     const code = await revoke();
     finish();
     assert.equal(code, EXIT_EXPOSED);
@@ -49,11 +63,11 @@ test("a revocation waits for the handler", () =>
 test("responses that outlive their handlers are terminated, also if they are pipelined", () =>
   withFixture(async ({ agent, access, revoke, listen }) => {
     const signals = [];
-    const listener = protectRequests(agent, access, (request, response, { signal }) => {
-      signals.push(signal);
+    const server = http.createServer(async (request, response) => {
+      signals.push(sessionOf(request).signal);
       response.flushHeaders();
     });
-    await send(await listen(http.createServer(listener)), REQUEST + REQUEST);
+    await send(await listen(protectServer(agent, access, server)), REQUEST + REQUEST);
     await eventually(() => signals.length === 2);
     assert.equal(await revoke(), 0);
     assert(signals.some((signal) => signal.aborted));
@@ -62,8 +76,8 @@ test("responses that outlive their handlers are terminated, also if they are pip
 test("an upgraded connection is closed before the revocation returns", () =>
   withFixture(async ({ agent, access, revoke, listen }) => {
     let upgraded;
-    const listener = protectUpgrades(agent, access, (request, socket) => (upgraded = socket).write("ready"));
-    const port = await listen(http.createServer().on("upgrade", listener));
+    const server = protectServer(agent, access, http.createServer());
+    const port = await listen(server.on("upgrade", async (request, socket) => (upgraded = socket).write("ready")));
     assert.equal((await send(port, UPGRADE))[1], "ready");
     assert.equal(await revoke(), 0);
     assert(upgraded.destroyed);
@@ -74,8 +88,8 @@ test("only an upgraded request is recorded, and all requests are terminated", ()
   withFixture(async ({ agent, program, access, grant, revoke, listen }) => {
     const sessions = await Promise.all(Array.from({ length: 450 }, () => agent.begin(access))); // They need three batches.
     for (const session of sessions) session.signal.onabort = () => session.close();
-    const listener = protectUpgrades(agent, access, (request, socket) => socket.write("ready"));
-    await send(await listen(http.createServer().on("upgrade", listener)), UPGRADE);
+    const server = http.createServer().on("upgrade", async (request, socket) => socket.write("ready"));
+    await send(await listen(protectServer(agent, access, server)), UPGRADE);
     let recorded;
     await eventually(async () => {
       recorded = (await lapse("operator", "sessions")).output.split(`${program}: `).length - 1;
@@ -104,14 +118,10 @@ test("a TLS connection is reset", () =>
 
 test("a token identifies the client", () =>
   withFixture(async ({ agent, access: { resource, action }, grant, waitAllowed, revoke, listen }) => {
-    const listener = protectRequests(
-      agent,
-      () => ({ resource, action }),
-      (request, response, session) => {
-        response.end(`${session.subject} [${request.headers.authorization ?? ""}]`);
-      },
-    );
-    const port = await listen(http.createServer(listener));
+    const server = http.createServer((request, response) => {
+      response.end(`${sessionOf(request).subject} [${request.headers.authorization ?? ""}]`);
+    });
+    const port = await listen(protectServer(agent, () => ({ resource, action }), server));
     const getWith = (token) => get(port, { headers: { Authorization: `Bearer ${token}` } });
     const { output: token } = await lapse("dev1", "token", grant);
     await waitAllowed({ resource, action, token });
@@ -124,13 +134,7 @@ test("a token identifies the client", () =>
 
 test("only a verified certificate identifies the client", () =>
   withFixture(async ({ agent, access: { resource, action }, listen }) => {
-    const listener = protectRequests(agent, { resource, action }, (request, response, session) =>
-      response.end(session.subject),
-    );
-    const serve = (ca) =>
-      listen(
-        https.createServer({ ...credentials("node1"), ca, requestCert: true, rejectUnauthorized: false }, listener),
-      );
+    const serve = (ca) => listen(protectServer(agent, { resource, action }, createHttpsServer(ca)));
     const client = { ...credentials("dev1"), rejectUnauthorized: false, agent: new https.Agent({ keepAlive: true }) };
     const trusting = await serve(readFileSync(pkiFile("ca.pem")));
     assert.match(await get(trusting, client), /^200 spiffe:.*\/user\/dev1$/);
@@ -157,10 +161,10 @@ test("close keeps the program's name until its sessions are closed", () =>
 test("a request body that outlives its response is terminated", () =>
   withFixture(async ({ agent, access, revoke, listen }) => {
     let upload;
-    const listener = protectRequests(agent, access, (request, response) => {
+    const server = http.createServer({ keepAliveTimeout: 0 }, (request, response) => {
       upload = request.on("data", () => response.end()).socket;
     });
-    const server = http.createServer({ keepAliveTimeout: 0 }, listener);
+    protectServer(agent, access, server);
     await send(await listen(server), "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\nfirst");
     assert.equal(await revoke(), 0);
     assert(upload.destroyed);
@@ -169,12 +173,8 @@ test("a request body that outlives its response is terminated", () =>
 test("a session is over when its request and its response are complete", () =>
   withFixture(async ({ agent, access, revoke, listen }) => {
     const sockets = [];
-    const listener = protectRequests(
-      agent,
-      access,
-      (request, response) => sockets.push(request.socket) && response.end(),
-    );
-    const port = await listen(http.createServer({ keepAliveTimeout: 0 }, listener));
+    const listener = (request, response) => sockets.push(request.socket) && response.end();
+    const port = await listen(protectServer(agent, access, http.createServer({ keepAliveTimeout: 0 }, listener)));
     await send(port, REQUEST);
     await send(port, "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 6\r\n\r\nunread");
     assert.equal(await revoke(), 0);
@@ -186,12 +186,8 @@ test("a session is over when its request and its response are complete", () =>
 
 test("an upgrade to another protocol than WebSocket is denied", () =>
   withFixture(async ({ agent, access, listen }) => {
-    const port = await listen(
-      http.createServer().on(
-        "upgrade",
-        protectUpgrades(agent, access, (request, socket) => socket.end("ready")),
-      ),
-    );
+    const server = http.createServer().on("upgrade", async (request, socket) => socket.end("ready"));
+    const port = await listen(protectServer(agent, access, server));
     for (const protocols of ["h2c", "websocket, h2c", "websocket\r\nUpgrade: h2c"]) {
       assert.match((await send(port, UPGRADE.replace("websocket", protocols)))[1], /^HTTP\/1.1 403 Forbidden\r\n/);
     }
@@ -199,16 +195,8 @@ test("an upgrade to another protocol than WebSocket is denied", () =>
 
 test("a certificate that a client presents in a renegotiation must also be verified", () =>
   withFixture(async ({ agent, access: { resource, action }, listen }) => {
-    const listener = protectRequests(agent, { resource, action }, (request, response, session) =>
-      response.end(session.subject),
-    );
-    const options = {
-      ...credentials("node1"),
-      ca: readFileSync(pkiFile("ca.pem")),
-      requestCert: true,
-      rejectUnauthorized: false,
-    };
-    const port = await listen(https.createServer(options, listener));
+    const server = createHttpsServer(readFileSync(pkiFile("ca.pem")));
+    const port = await listen(protectServer(agent, { resource, action }, server));
     const { stdout } = await promisify(execFile)("/usr/bin/python3", [
       "test/renegotiate.py",
       port,
@@ -217,3 +205,77 @@ test("a certificate that a client presents in a renegotiation must also be verif
     ]);
     assert.match(stdout, /^HTTP\/1.1 401 /);
   }));
+
+test("a handler without a promise is an exposure until it ends its response, also after a disconnection", () =>
+  withFixture(async ({ agent, access, grant, revoke, listen }) => {
+    let pending;
+    const server = http.createServer((request, response) => {
+      response.end = () => {}; // Middleware may replace the method, and never call the original.
+      (pending = response).flushHeaders();
+    });
+    server.on("request", async () => {}); // The promise of another listener is no evidence.
+    const [socket] = await send(await listen(protectServer(agent, access, server)), REQUEST);
+    socket.destroy();
+    const code = await revoke();
+    pending.end();
+    assert.equal(code, EXIT_EXPOSED);
+    await eventually(async () => (await lapse("oncall", "barrier", grant)).code === 0);
+  }));
+
+test("an accepted upgrade without a promise or an adapter is an exposure", () =>
+  withFixture(async ({ agent, access, grant, revoke, listen }) => {
+    let session;
+    const server = http.createServer().on("upgrade", (request, socket) => {
+      session = sessionOf(request);
+      socket.write("HTTP/1.1 101 Switching Protocols\r\n\r\n");
+    });
+    await send(await listen(protectServer(agent, access, server)), UPGRADE);
+    const code = await revoke();
+    session.markFinished();
+    assert.equal(code, EXIT_EXPOSED);
+    await eventually(async () => (await lapse("oncall", "barrier", grant)).code === 0);
+  }));
+
+test("a piped response, a rejected upgrade and a handler that throws leave no exposure", () =>
+  withFixture(async ({ agent, access, revoke, listen }) => {
+    const server = http.createServer((request, response) => {
+      if (request.url === "/") return createReadStream("/dev/zero").pipe(response);
+      request.socket.destroy();
+      throw new Error("the handler has failed");
+    });
+    server.on("upgrade", (request, socket) => socket.write("HTTP/1.1 404 Not Found\r\n\r\n", () => socket.destroy()));
+    const port = await listen(protectServer(agent, access, server));
+    (await send(port, REQUEST))[0].destroy();
+    await send(port, UPGRADE);
+    await assert.rejects(get(port, { path: "/fail" }));
+    assert.equal(await revoke(), 0);
+  }));
+
+test("a handler that continues after its response does not reset the next client of the connection", () =>
+  withFixture(async ({ agent, access, revoke, listen }) => {
+    let connection;
+    const server = http.createServer({ keepAliveTimeout: 0 }, async (request, response) => {
+      connection = request.socket;
+      response.end();
+      await once(sessionOf(request).signal, "abort");
+    });
+    await send(await listen(protectServer(agent, access, server)), REQUEST);
+    assert.equal(await revoke(), 0);
+    assert(!connection.destroyed);
+  }));
+
+test("every event that carries a request is checked", () =>
+  withFixture(async ({ agent, access, listen }) => {
+    const server = protectServer(agent, { ...access, subject: "user:dev2" }, http.createServer());
+    for (const event of ["checkContinue", "checkExpectation", "connect"])
+      server.prependListener(event, (request) => request.socket.end("admitted"));
+    const port = await listen(server);
+    const expecting = (value) => REQUEST.replace("Host", `Expect: ${value}\r\nHost`);
+    for (const request of [expecting("100-continue"), expecting("more"), REQUEST.replace("GET /", "CONNECT db:5432")])
+      assert.match((await send(port, request))[1], /^HTTP\/1.1 403 /);
+  }));
+
+test("a server that cannot be protected is rejected", () => {
+  assert.throws(() => protectServer({}, {}, http2.createServer()), /requires a server of node:http/);
+  assert.throws(() => protectRequests({}, {}, () => {}), /use protectServer/);
+});

@@ -10,9 +10,14 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"os/signal"
+	"syscall"
+	"time"
 
 	"lapse"
 )
+
+const gracePeriod = 2 * time.Second // At shutdown, the requests in progress have this time to complete.
 
 func main() {
 	if len(os.Args) != 3 {
@@ -28,5 +33,17 @@ func main() {
 		return lapse.Request{Resource: "web/reports", Action: "read"}
 	})
 	server := &http.Server{Addr: os.Args[1], Handler: protect(handler), ConnContext: lapse.ConnContext}
-	log.Fatal(server.ListenAndServe())
+
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	go func() {
+		if err := server.ListenAndServe(); err != http.ErrServerClosed {
+			log.Fatal(err)
+		}
+	}()
+	<-signals
+	grace, cancel := context.WithTimeout(context.Background(), gracePeriod)
+	defer cancel()
+	server.Shutdown(grace)
+	agent.Shutdown(context.Background()) // Terminates the remaining sessions, and confirms them.
 }

@@ -11,6 +11,8 @@ import (
 	"log"
 	"net"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"lapse"
 )
@@ -24,6 +26,14 @@ func main() {
 	config.ClientCAs.AppendCertsFromPEM(must(os.ReadFile(os.Args[7])))
 	listener := must(tls.Listen("tcp", "127.0.0.1:"+os.Args[1], config))
 	agent := must(lapse.Connect(context.Background(), lapse.Config{Program: "tcp_proxy"}))
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	go serve(agent, listener)
+	<-signals
+	agent.Shutdown(context.Background()) // Terminates the sessions, and confirms them.
+}
+
+func serve(agent *lapse.Agent, listener net.Listener) {
 	for {
 		go func(conn net.Conn) {
 			if err := forward(agent, conn, os.Args[4], net.JoinHostPort(os.Args[2], os.Args[3])); err != nil {
@@ -44,6 +54,7 @@ func forward(agent *lapse.Agent, conn net.Conn, resource, address string) error 
 		return err
 	}
 	defer target.Close()
+	target.(*net.TCPConn).SetLinger(0) // The kernel must not send queued data after the session is closed.
 	client.Session().Attach(target)
 	go func() {
 		io.Copy(target, client)
