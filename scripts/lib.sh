@@ -32,6 +32,8 @@ libraft_packages=(autoconf automake ca-certificates libtool make)
 test_packages=(abigail-tools nginx haproxy caddy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox faketime
   black clang-format-19 pyflakes3
   default-jdk-headless libpostgresql-jdbc-java python3-psycopg
+  golang-github-gin-gonic-gin-dev golang-github-go-chi-chi-dev golang-github-gorilla-websocket-dev
+  golang-github-golang-protobuf-1-5-dev golang-google-grpc-dev protoc-gen-go protoc-gen-go-grpc
   postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)

@@ -81,6 +81,8 @@ endforeach
 
 test('packages', python, args: [files('test_packages.py'), '-v'], suite: ['e2e', 'once'], timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe, liblapse])
+test('frameworks', find_program('frameworks/run.sh'), suite: ['e2e', 'once'], timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 test('proxy protocol', python, args: [files('test_proxy_protocol.py'), '-v'], suite: 'e2e', timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 test('store bench', store_bench, args: ['--grants', '2000'], suite: ['e2e', 'once'], timeout: 900)

@@ -1,0 +1,103 @@
+// Serves the application of test_frameworks.py with each Node.js framework.
+//
+//     node servers.mjs FRAMEWORK=PORT...
+import { once } from "node:events";
+import fs from "node:fs";
+import http from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import express5 from "express";
+import express4 from "express4";
+import Fastify from "fastify";
+import { Server as SocketIoServer } from "socket.io";
+import { WebSocketServer } from "ws";
+
+import { connect, protectServer, sessionOf, trackFastify, trackSocketIo, trackWebSockets } from "@lapse/session";
+
+const INTERVAL_MS = 100;
+
+// Runs an operation. `send` delivers data to the client, and `complete` completes the response.
+async function run(framework, operation, { signal }, send, complete = () => {}) {
+  send("started");
+  while (operation === "stream") {
+    await sleep(INTERVAL_MS, undefined, { signal }); // A termination rejects this promise.
+    send("tick");
+  }
+  if (operation !== "ignore") complete();
+  if (operation === "ping") return;
+  if (operation !== "delay") await waitReleased();
+  fs.writeFileSync(`${framework}.${operation}.finished`, "");
+}
+
+async function waitReleased() {
+  while (!fs.existsSync("release")) await sleep(INTERVAL_MS);
+}
+
+async function runMiddleware(request, response) {
+  if (!request.url.endsWith("/delay")) return;
+  response.write("started");
+  await waitReleased();
+}
+
+function runRequest(framework, request, response) {
+  const [send, complete] = [(data) => response.write(data), () => response.end()];
+  return run(framework, request.url.split("/").at(-1), sessionOf(request), send, complete);
+}
+
+// The handler is in a mounted router that is added last, behind middleware of both styles.
+function serveExpress(express, framework, server) {
+  const app = express().set("env", "test"); // This setting disables the log of errors.
+  protect(framework, server.on("request", app));
+  app.use((request, response, next) => runMiddleware(request, response).then(next));
+  app.use((request, response, next) => setImmediate(next));
+  app.use(express.Router().get("/run/:operation", (request, response) => runRequest(framework, request, response)));
+}
+
+async function serveFastify(framework, server) {
+  const serverFactory = (handler) => protect(framework, server.on("request", handler));
+  const app = trackFastify(Fastify({ serverFactory }));
+  app.addHook("onRequest", (request, reply) => runMiddleware(request.raw, reply.raw));
+  app.register(async (plugin) => {
+    plugin.get("/run/:operation", (request, reply) => runRequest(framework, request.raw, reply.hijack().raw));
+  });
+  await app.ready();
+}
+
+function serveWs(framework, server) {
+  trackWebSockets(new WebSocketServer({ server: protect(framework, server) })).on("connection", (socket) => {
+    socket.on("message", (operation) => run(framework, `${operation}`, sessionOf(socket), (data) => socket.send(data)));
+  });
+}
+
+function serveSocketIo(framework, server) {
+  const options = { pingInterval: 3_600_000 }; // The test's clients do not respond to pings.
+  trackSocketIo(new SocketIoServer(protect(framework, server), options)).on("connection", (socket) => {
+    socket.on("run", (operation) => run(framework, operation, sessionOf(socket), (data) => socket.emit("data", data)));
+  });
+}
+
+const FRAMEWORKS = {
+  "node-http": (framework, server) => protect(framework, server).on("request", runRequest.bind(null, framework)),
+  express4: serveExpress.bind(null, express4),
+  express5: serveExpress.bind(null, express5),
+  fastify: serveFastify,
+  ws: serveWs,
+  "socket-io": serveSocketIo,
+  "socket-io-polling": serveSocketIo,
+};
+
+function protect(framework, server) {
+  if (fs.existsSync("unprotected")) return server;
+  const describe = ({ headers }) => ({ subject: headers["x-user"], resource: `web/${framework}`, action: "read" });
+  return protectServer(agent, describe, server);
+}
+
+const agent = await connect({ program: "node" });
+for (const [framework, port] of process.argv.slice(2).map((argument) => argument.split("="))) {
+  const server = http.createServer();
+  await FRAMEWORKS[framework](framework, server);
+  server.listen(port, "127.0.0.1");
+}
+await once(process, "SIGTERM");
+await agent.close();
+process.exit();

@@ -1,0 +1,373 @@
+"""The conformance suite of the Go and Node.js packages. Each scenario runs against every framework, with a real cluster
+and agent. tests/e2e/frameworks/run.sh installs the Node.js frameworks and runs this file.
+
+servers.mjs and servers.go serve the same application with each framework. Each operation first sends "started":
+
+ping      completes.
+stream    sends "tick" until it is cancelled.
+ignore    ignores cancellation. It runs until the file "release" exists, and then creates FRAMEWORK.ignore.finished.
+continue  completes its response, and then behaves like "ignore". A Go handler completes its response only by returning.
+delay     waits for "release" in middleware. The handler then creates FRAMEWORK.delay.finished.
+"""
+
+import concurrent.futures
+import contextlib
+import functools
+import http.client
+import json
+import os
+import pathlib
+import shutil
+import signal
+import sys
+import unittest
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.append(str(HERE.parent))
+
+import harness
+from harness import BUILD, LAPSE, ROOT, Cluster, eventually, free_ports, principal, run
+from proxies import Process
+
+WORK = BUILD / "frameworks"
+EXIT_EXPOSED = 5  # The exit code of `lapse revoke` if a session is still open.
+
+
+class HttpClient:
+    """Starts an operation. `status` is the HTTP status, where 200 also stands for an accepted upgrade."""
+
+    def __init__(self, port, user, operation):
+        self.port, self.user, self.received, self.connections = port, user, b"", []
+        try:
+            self.status = self.start(operation)
+        except (OSError, http.client.HTTPException):
+            self.status = 0
+
+    def request(self, path, body=None, headers={}):
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=harness.WAIT_TIMEOUT_S)
+        connection.request("POST" if body else "GET", path, body, {"X-User": principal(self.user), **headers})
+        self.socket = connection.sock
+        response = connection.getresponse()
+        self.connections += [response, connection]
+        return response
+
+    def start(self, operation):
+        self.response = self.request(f"/run/{operation}")
+        return self.response.status
+
+    def read(self):
+        return self.response.read1(4096)
+
+    def receives(self, expected):
+        """Returns True when the data has arrived, and False if the connection closes first."""
+        with contextlib.suppress(ConnectionError, http.client.HTTPException):
+            while expected not in self.received and (data := self.read()):
+                self.received += data
+        _, found, self.received = self.received.partition(expected)
+        return bool(found)
+
+    def is_streaming(self):
+        """Discards the data that has already arrived, and returns whether the server sends more."""
+        self.socket.setblocking(False)
+        with contextlib.suppress(OSError):
+            while self.socket.recv(65536):
+                pass
+        self.socket.settimeout(harness.WAIT_TIMEOUT_S)
+        with contextlib.suppress(ConnectionError):
+            return self.socket.recv(1) != b""
+        return False
+
+    def close(self):
+        for connection in self.connections:
+            connection.close()
+
+
+class WebSocketClient(HttpClient):
+    def upgrade(self, path):
+        headers = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
+        self.response = self.request(path, headers=headers | {"Sec-WebSocket-Key": "A" * 22 + "=="})
+        return 200 if self.response.status == 101 else self.response.status
+
+    def send(self, message):
+        self.socket.sendall(bytes([0x81, 0x80 | len(message), 0, 0, 0, 0]) + message.encode())
+
+    def read(self):
+        return self.response.fp.read1(4096)
+
+    def start(self, operation):
+        if (status := self.upgrade(f"/run/{operation}")) == 200:
+            self.send(operation)
+        return status
+
+
+class SocketIoClient(WebSocketClient):
+    def start(self, operation):
+        if (status := self.upgrade("/socket.io/?EIO=4&transport=websocket")) == 200:
+            self.emit(operation)
+        return status
+
+    def emit(self, operation):
+        self.send("40")  # Joins the main namespace.
+        self.receives(b"40{")
+        self.send(f'42["run","{operation}"]')
+
+
+class PollingClient(SocketIoClient):
+    """A client of Socket.IO's long polling. It has no request in progress between two calls."""
+
+    def start(self, operation):
+        self.path = "/socket.io/?EIO=4&transport=polling"
+        response = self.request(self.path)
+        if response.status == 200:
+            self.path += "&sid=" + json.loads(response.read()[1:])["sid"]
+            self.emit(operation)
+        return response.status
+
+    def send(self, message):
+        self.request(self.path, message).read()
+
+    def read(self):
+        response = self.request(self.path)
+        return response.read() if response.status == 200 else b""
+
+    def is_streaming(self):
+        self.received = b""
+        return self.receives(b"tick")
+
+
+NODEJS = {
+    "node-http": HttpClient,
+    "express4": HttpClient,
+    "express5": HttpClient,
+    "fastify": HttpClient,
+    "ws": WebSocketClient,
+    "socket-io": SocketIoClient,
+    "socket-io-polling": PollingClient,
+}
+GO = {
+    "go-http": HttpClient,
+    "gin": HttpClient,
+    "chi": HttpClient,
+    "gorilla": WebSocketClient,
+    "reverse-proxy": HttpClient,
+    "reverse-proxy-websocket": WebSocketClient,
+}
+FRAMEWORKS = NODEJS | GO
+
+
+@functools.cache
+def install_packages():
+    """Copies both packages to the directories in which Node.js and Go find them, next to the frameworks."""
+    for source, target in ("client/nodejs", "node_modules/@lapse/session"), ("client/go", "go/src/lapse"):
+        shutil.rmtree(WORK / target, ignore_errors=True)
+        shutil.copytree(ROOT / source, WORK / target)
+    shutil.copy(HERE / "servers.mjs", WORK)
+
+
+@functools.cache
+def build_go(name):
+    """Builds a program of this directory with Debian's Go libraries, and returns the path of the executable."""
+    settings = {"GO111MODULE": "off", "GOPATH": f"{WORK}/go:/usr/share/gocode", "GOCACHE": f"{BUILD}/tests/go-cache"}
+    # Gin's support for MessagePack would double the time of the build.
+    command = "go", "build", "-tags=nomsgpack", "-o", WORK / name, HERE / f"{name}.go"
+    run(*command, env=os.environ | settings, timeout=10 * harness.WAIT_TIMEOUT_S)
+    return WORK / name
+
+
+class Pod:
+    """An agent with its own ID and state, and the servers of all frameworks."""
+
+    def __init__(self, test, name, lease_ms):
+        self.directory = test.cluster.dir / name
+        self.directory.mkdir(exist_ok=True)
+        certificate, key, ca = test.cluster.pki.files("proxy1")
+        config, address = self.directory / "agent.conf", f"unix:{self.directory}/agent.sock"
+        config.write_text(
+            f"[cluster]\nendpoints = {test.cluster.nodes[0].endpoint}\n"
+            f"certificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
+            f"[point]\nid = {name}\nscope = web/*\nlease-ms = {lease_ms}\ntermination = sessions\n"
+            f"state-directory = {self.directory}/state\n[http]\nlisten = {address}\n"
+        )
+        self.ports = dict(zip(FRAMEWORKS, free_ports(len(FRAMEWORKS))))
+        self.agent = Process("agent", self.directory, LAPSE, "agent", "--config", config)
+        prefix = "env", "-C", self.directory, f"LAPSE_AGENT={address}"
+        self.servers = [
+            Process(language, self.directory, *prefix, *command, *(f"{each}={self.ports[each]}" for each in frameworks))
+            for language, command, frameworks in (
+                ("nodejs", ["node", WORK / "servers.mjs"], NODEJS),
+                ("go", [build_go("servers")], GO),
+            )
+        ]
+        for process in self.agent, *self.servers:
+            test.addCleanup(process.start().stop, signal.SIGKILL)
+
+
+class ClusterCase(unittest.TestCase):
+    def setUp(self):
+        install_packages()
+        self.cluster = self.enterContext(Cluster(1, settings=harness.LONG_LEASES))
+
+    def create_grant(self, user, resource):
+        return self.cluster.request_active(subject=principal(user), resource=resource, actions=["read"])
+
+    def revoke(self, grant):
+        return self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "laptop lost", code=None).returncode
+
+
+class Conformance(ClusterCase):
+    """dev1 has a separate grant for each framework. dev2 is a bystander with a grant for all of them."""
+
+    def setUp(self):
+        super().setUp()
+        self.grants = {framework: self.create_grant("dev1", f"web/{framework}") for framework in FRAMEWORKS}
+        self.bystander = self.create_grant("dev2", "web/*")
+
+    def assert_each(self, function, expected, frameworks=FRAMEWORKS):
+        """Calls the function for all frameworks at once, and compares each result."""
+        with concurrent.futures.ThreadPoolExecutor(len(frameworks)) as pool:
+            results = dict(zip(frameworks, pool.map(function, frameworks)))
+        self.assertEqual({name: result for name, result in results.items() if result != expected}, {})
+
+    def connect(self, framework, user, operation):
+        client = FRAMEWORKS[framework](self.pod.ports[framework], user, operation)
+        self.addCleanup(client.close)
+        return client
+
+    def get_status(self, framework, user):
+        with contextlib.closing(self.connect(framework, user, "ping")) as client:
+            return client.status if client.status != 200 or client.receives(b"started") else 0
+
+    def wait_status(self, user, status):
+        for framework in FRAMEWORKS:
+            eventually(f"{framework} responds with {status}", lambda: self.get_status(framework, user) == status)
+
+    def start_pod(self, name="pod", lease_ms=60000):
+        self.pod = Pod(self, name, lease_ms)
+        self.wait_status("dev2", 200)
+
+    def start_operations(self, user, operation, frameworks=FRAMEWORKS):
+        """Returns the client of each framework."""
+
+        def start(framework):
+            client = self.connect(framework, user, operation)
+            return client.status == 200 and client.receives(b"started") and client
+
+        return {name: eventually(f"{name} starts {operation}", lambda: start(name)) for name in frameworks}
+
+    def assert_streaming(self, clients, expected):
+        self.assert_each(lambda framework: clients[framework].is_streaming(), expected, clients)
+
+    def assert_revocations_exit_with(self, code, frameworks=FRAMEWORKS):
+        self.assert_each(lambda framework: self.revoke(self.grants[framework]), code, frameworks)
+
+    def list_exposures(self):
+        return list(self.cluster.call("operator", "Enforcement", "ListExposures", page_size=1000).exposures)
+
+    def test_user_without_a_grant_is_denied(self):
+        self.start_pod()
+        self.assert_each(lambda framework: self.get_status(framework, "oncall"), 403)
+        self.assert_each(lambda framework: self.get_status(framework, "dev1"), 200)
+        for framework in "express4", "express5", "fastify", "gin", "chi":
+            self.assertEqual(self.connect(framework, "dev1", "unknown/path").status, 404, framework)
+        self.assert_revocations_exit_with(0)
+        self.assertEqual(self.list_exposures(), [])
+        self.assert_each(lambda framework: self.get_status(framework, "dev1"), 403)
+        self.assert_each(lambda framework: self.get_status(framework, "dev2"), 200)
+
+    def test_G5_open_stream_is_closed_before_the_revocation_returns(self):
+        self.start_pod()
+        streams, bystanders = self.start_operations("dev1", "stream"), self.start_operations("dev2", "stream")
+        self.assert_streaming(streams, True)
+        self.assert_revocations_exit_with(0)
+        self.assert_streaming(streams, False)
+        self.assertEqual(self.list_exposures(), [])
+        self.assert_streaming(bystanders, True)
+
+    def assert_exposed_until_finished(self, operation, frameworks, disconnects=False):
+        self.start_pod()
+        clients = self.start_operations("dev1", operation, frameworks)
+        bystanders = self.start_operations("dev2", "stream")
+        for client in clients.values() if disconnects else ():
+            client.close()
+        self.assert_revocations_exit_with(EXIT_EXPOSED, frameworks)
+        self.assertEqual(len(self.list_exposures()), len(frameworks))
+        self.assert_streaming(bystanders, True)
+        (self.pod.directory / "release").touch()
+        eventually("the exposures are resolved", lambda: not self.list_exposures())
+        self.assert_each(lambda name: (self.pod.directory / f"{name}.{operation}.finished").exists(), True, frameworks)
+
+    def test_G5_handler_that_ignores_cancellation_is_an_exposure_until_it_finishes(self):
+        self.assert_exposed_until_finished("ignore", FRAMEWORKS)
+
+    def test_G5_handler_whose_client_has_disconnected_is_an_exposure_until_it_finishes(self):
+        self.assert_exposed_until_finished("ignore", FRAMEWORKS, disconnects=True)
+
+    def test_G5_handler_that_continues_after_its_response_is_an_exposure_until_it_finishes(self):
+        self.assert_exposed_until_finished("continue", ["node-http", "express4", "express5", "fastify"])
+
+    def test_G5_handler_does_not_start_after_a_termination(self):
+        frameworks = ["express4", "express5", "fastify"]
+        self.start_pod()
+        self.start_operations("dev1", "delay", frameworks)
+        self.assert_revocations_exit_with(EXIT_EXPOSED, frameworks)
+        (self.pod.directory / "release").touch()
+        eventually("the exposures are resolved", lambda: not self.list_exposures())
+        self.assertEqual(list(self.pod.directory.glob("*.finished")), [])
+
+    def test_adapter_rejects_requests_of_an_unprotected_server(self):
+        (self.cluster.dir / "pod").mkdir()
+        (self.cluster.dir / "pod/unprotected").touch()
+        self.pod = Pod(self, "pod", 60000)
+        statuses = {"socket-io-polling": 400, "socket-io": 400, "fastify": 500, "ws": 0}
+        eventually("the last server listens", lambda: self.get_status("socket-io-polling", "dev2"))
+        self.assertEqual({framework: self.get_status(framework, "dev2") for framework in statuses}, statuses)
+
+    def test_G6_outage_closes_streams_and_is_reported_as_503(self):
+        self.start_pod(lease_ms=3000)
+        streams = self.start_operations("dev1", "stream")
+        self.cluster.nodes[0].pause()
+        try:
+            self.wait_status("dev1", 503)
+            self.assert_each(lambda framework: self.get_status(framework, "dev2"), 503)
+            for framework, client in streams.items():
+                eventually(f"{framework} closes its stream", lambda: not client.is_streaming())
+        finally:
+            self.cluster.nodes[0].resume()
+        self.wait_status("dev2", 200)
+        eventually("no exposure remains", lambda: not self.list_exposures())
+        self.pod.agent.stop(signal.SIGKILL)
+        self.assert_each(lambda framework: self.get_status(framework, "dev2"), 503)
+
+    def test_deploy_leaves_no_exposure(self):
+        # An orchestrator may stop the application and its agent in either order.
+        for name in "servers-first", "agent-first":
+            self.start_pod(name)
+            streams = self.start_operations("dev1", "stream")
+            processes = [*self.pod.servers, self.pod.agent]
+            for process in processes if name == "servers-first" else reversed(processes):
+                self.assertEqual(process.stop(), 0, process.log_path.read_text())
+            for framework, client in streams.items():
+                self.assertFalse(client.is_streaming(), framework)
+        self.start_pod("successor")
+        bystanders = self.start_operations("dev2", "stream")
+        self.assert_revocations_exit_with(0)
+        self.assertEqual(self.list_exposures(), [])
+        self.assert_streaming(bystanders, True)
+
+
+class GeneratedGoClient(ClusterCase):
+    def test_watch_delivers_a_revocation(self):
+        schemas = (ROOT / "proto/lapse/v1").glob("*.proto")
+        run("protoc", f"-I{ROOT}/proto", f"--go_out={WORK}/go/src", f"--go-grpc_out={WORK}/go/src", *schemas)
+        arguments = self.cluster.nodes[0].endpoint, *self.cluster.pki.files("proxy1")
+        watch = Process("watch", self.cluster.dir, build_go("watch"), *arguments).start()
+        self.addCleanup(watch.stop)
+        eventually("the watch is created", lambda: "created\n" in watch.log())
+        grant = self.create_grant("dev1", "web/reports")
+        self.assertEqual(self.revoke(grant), 0)
+        eventually("the revocation arrives", lambda: f"{grant.id} ACTIVE\n{grant.id} REVOKED\n" in watch.log())
+
+
+if __name__ == "__main__":
+    harness.generated()
+    unittest.main(verbosity=2)
