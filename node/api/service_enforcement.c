@@ -349,21 +349,26 @@ void point_not_registered(struct point_stream *stream, const struct lapse_error 
 
 /* Continues the synchronization of a registered instance. A new instance registers as synchronizing if the point has
  * requested that and the cluster's feature level allows it. */
-static void begin_sync(struct point_stream *stream, struct point_write *registration)
+static void begin_sync(struct point_stream *stream)
 {
     const struct core_call *call = stream->subscription.core_request;
-    if (!call->synchronizing) {
-        stream->sync.state = call->activation_revision != 0 ? POINT_SYNC_ACTIVATED : POINT_SYNC_COMPLETE;
-        stream->sync.revision = call->activation_revision;
-    } else if (stream->sync.state == POINT_SYNC_LOADING) {
-        struct command command;
-        struct buf parsed = registration->command;
-        CHECK(lapse_is_ok(command_decode(buf_slice(&parsed), &command)));
-        command.register_point.synchronizing = true;
-        buf_init(&registration->command, parsed.max);
-        CHECK(lapse_is_ok(command_encode(&command, &registration->command)));
-        buf_free(&parsed);
-    }
+    if (call->synchronizing)
+        return;
+    stream->sync.state = call->activation_revision != 0 ? POINT_SYNC_ACTIVATED : POINT_SYNC_COMPLETE;
+    stream->sync.revision = call->activation_revision;
+}
+
+/* Sets the fields of the registration that depend on the cluster's feature level. */
+static void complete_registration(const struct point_stream *stream, struct point_write *registration)
+{
+    struct command command;
+    struct buf parsed = registration->command;
+    CHECK(lapse_is_ok(command_decode(buf_slice(&parsed), &command)));
+    command.register_point.synchronizing = stream->sync.state == POINT_SYNC_LOADING;
+    command.register_point.confined = stream->is_confined && stream->subscription.core_request->may_be_confined;
+    buf_init(&registration->command, parsed.max);
+    CHECK(lapse_is_ok(command_encode(&command, &registration->command)));
+    buf_free(&parsed);
 }
 
 static void on_opened(struct subscription *subscription)
@@ -380,7 +385,8 @@ static void on_opened(struct subscription *subscription)
     struct point_write *registration = stream->registration;
     stream->registration = NULL;
     registration->repeats = subscription->core_request->registered;
-    begin_sync(stream, registration);
+    begin_sync(stream);
+    complete_registration(stream, registration);
     point_write_begin(stream, registration);
 }
 

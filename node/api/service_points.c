@@ -174,7 +174,8 @@ static lapse_result prepare_resolve_exposure(const struct unary_request *request
         struct command command = {.type = COMMAND_RESOLVE_EXPOSURE,
                                   .resolve_exposure = {.id = message->id,
                                                        .reason = slice_str(message->reason),
-                                                       .selector = buf_slice(&selector)}};
+                                                       .selector = buf_slice(&selector),
+                                                       .container_gone = message->container_gone}};
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     buf_free(&selector);

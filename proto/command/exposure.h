@@ -32,6 +32,11 @@
 #define EXPOSURE_REPORT_ID "exposure report"
 #define SESSION_REPORT_ID "session report "
 
+/* The error for an attestation with `container_gone` that does not apply. The argument is the exposure's ID. */
+#define EXPOSURE_NOT_CONFINED                                                                                          \
+    "exposure %" PRIu64 " may cover database backends, roles or remote calls, which outlive a container. Restart the " \
+    "point, or verify the access at the resource"
+
 /* lapse.v1.ExposureKind. */
 enum exposure_kind {
     EXPOSURE_SESSION = 1,
@@ -82,6 +87,7 @@ struct exposure {
     enum resolution resolution;
     struct slice resolution_reason;
     bool grants_dropped;
+    bool confined;
     uint32_t n_grants; /* Set by the decoder. */
 };
 

@@ -29,6 +29,7 @@ struct point {
     struct slice advisory;  /* How users can bypass the point; set only in the event POINT_REGISTERED. */
     struct slice locations; /* `locations`, `max_work_ms` and `max_stale_ms` are as in lapse.v1.Registration. */
     uint32_t max_work_ms, max_stale_ms;
+    bool confined; /* The point's work cannot outlive its container. */
 };
 
 /* Returns true if a point's sessions may still be open after its instance has ended. With TERMINATION_ALWAYS, the

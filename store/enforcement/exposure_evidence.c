@@ -34,7 +34,9 @@ static struct exposure new_exposure(const struct apply *apply, const struct repo
                              .scope = point->scope,
                              .reason = slice_str(reason),
                              .since_ms = apply->now_ms,
-                             .process = reporter->process};
+                             .process = reporter->process,
+                             /* Work that the point can only cancel runs on another server. */
+                             .confined = point->confined && point->termination != TERMINATION_CANCEL_ONLY};
 }
 
 static struct exposure_range own_range(const struct store *store, const struct reporter *reporter)

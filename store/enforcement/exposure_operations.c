@@ -7,6 +7,7 @@
 #include "store/enforcement/exposure_match.h"
 #include "store/enforcement/exposures.h"
 #include "store/exposures.h"
+#include "store/lookup/point_lookup.h"
 #include "store/tasks/tasks.h"
 
 static void selection_of_operator(const struct store *store, const struct exposure_selector *selector,
@@ -134,6 +135,18 @@ static bool is_selected(const struct exposure_selector *selector, const struct s
            (selection->selector.kind == 0 || exposure_matches(selection, exposure));
 }
 
+/* Checks that the removal of a container is evidence for the exposure (E9). */
+static lapse_result check_container_gone(struct apply *apply, const struct exposure *exposure)
+{
+    if (!exposure->confined)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, EXPOSURE_NOT_CONFINED, exposure->id);
+    if (points_is_registered(apply->store, points_find(&apply->store->points, &exposure->instance)))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "the instance of exposure %" PRIu64 " is still registered; retry after its lease has expired",
+                          exposure->id);
+    return lapse_ok();
+}
+
 lapse_result exposures_apply_attestation(struct apply *apply)
 {
     const struct store *store = apply->store;
@@ -147,6 +160,10 @@ lapse_result exposures_apply_attestation(struct apply *apply)
                           "no open exposure has the ID %" PRIu64 ". It may have been resolved or replaced; `lapse "
                           "exposures` lists the open ones",
                           id);
+    const lapse_result result =
+        apply->command->resolve_exposure.container_gone ? check_container_gone(apply, exposure) : lapse_ok();
+    if (!lapse_is_ok(result))
+        return result;
     struct exposure_selector selector;
     struct selection selection;
     CHECK(lapse_is_ok(exposure_selector_decode(apply->command->resolve_exposure.selector, &selector, NULL)));

@@ -157,6 +157,7 @@ void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *
                        .process = point->process,
                        .max_work_ms = point->max_work_ms,
                        .max_stale_ms = point->max_stale_ms,
+                       .confined = point->confined,
                        .address = string_at(chunks, point->address),
                        .level = point->level,
                        .use_sequence = point->use.sequence,

@@ -310,6 +310,8 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
     /* The digest of an instance without an activation is the same as at the first feature level. */
     if (item->synchronizing || u48_get(item->activation_revision) != 0)
         digest_put(&message, &item->activation_revision, sizeof item->activation_revision);
+    if (item->confined)
+        digest_put(&message, &item->confined, sizeof item->confined);
     return digest_of_message(DIGEST_POINT, &message);
 }
 
@@ -328,6 +330,7 @@ void point_read(const struct point_item *item, uint8_t *const *chunks, struct po
         .locations = string_at(chunks, item->locations),
         .max_work_ms = item->max_work_ms,
         .max_stale_ms = item->max_stale_ms,
+        .confined = item->confined,
         .fenced = item->state == POINT_FENCED,
         .synchronizing = item->synchronizing,
         .activation_revision = u48_get(item->activation_revision),

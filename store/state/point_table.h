@@ -50,6 +50,7 @@ struct point_item {
     struct u48 registered_ms;
     struct u48 activation_revision; /* This member and the next are as in struct point. */
     bool synchronizing;
+    bool confined;
     uint32_t lease_ms, grace_ms, max_work_ms, max_stale_ms;
     struct random_id process;
     uint64_t report_version; /* Version of its last committed ExposureReport, or 0. */

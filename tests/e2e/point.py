@@ -45,11 +45,12 @@ class Point:
         process=b"",
         max_work_ms=0,
         scans=True,
+        confined=False,
     ):
         """`locations` names the places, such as database servers, that the point scans for sessions. Each applies to
         the whole scope."""
         self.cluster, self.name, self.scope, self.user, self.lease_ms = cluster, name, list(scope), user, lease_ms
-        self.ends, self.grace_ms, self.address = ends, grace_ms, address
+        self.ends, self.grace_ms, self.address, self.confined = ends, grace_ms, address, confined
         self.locations, self.process, self.max_work_ms, self.scans = list(locations), process, max_work_ms, scans
         self.node = node or cluster.nodes[0]
         self.instance = uuid.uuid4().bytes
@@ -77,6 +78,7 @@ class Point:
             locations="\n".join(f"{pattern} {name}" for pattern in self.scope for name in self.locations),
             process=self.process,
             max_work_ms=self.max_work_ms,
+            confined=self.confined,
         )
         self.send(registration=registration)
         self.stream = self.cluster.stub(self.user, "Enforcement", self.node).Subscribe(iter(self.to_send.get, None))

@@ -500,8 +500,10 @@ action = read
         self.assertTrue(client.echoes())
         exposures = self.cluster.exposures("web1")
         self.assertTrue(any("without knowing its TCP connection" in each.reason for each in exposures), exposures)
-        for each in exposures:
-            self.cluster.call("operator", "Enforcement", "ResolveExposure", id=each.id, reason="the request is over")
+        for each in exposures:  # An agent is confined, so its connections do not outlive its host.
+            self.cluster.call(
+                "operator", "Enforcement", "ResolveExposure", id=each.id, reason="host destroyed", container_gone=True
+            )
 
     def test_an_agent_without_the_capability_warns_and_still_decides(self):
         (port,) = free_ports(1)

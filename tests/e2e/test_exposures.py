@@ -31,12 +31,37 @@ class Exposures(unittest.TestCase):
             (check["status"], check["detail"]) for check in document["checks"] if check["what"] == "Exposure"
         ]
 
-    def abandon(self, name):
+    def abandon(self, name, **options):
         """Stops the point `name`, which guards `name`/*, with sessions left open. Returns the ID of its exposure."""
-        with self.point(name, locations=["host1"]) as point:
+        with self.point(name, locations=["host1"], **options) as point:
             point.goodbye(not_ended=True)
             eventually(f"{name} has ended", lambda: not point.reader.is_alive())
         return eventually(f"{name} has an exposure", lambda: self.exposures("--point", name))[0]["id"]
+
+    def test_an_orchestrator_attests_that_the_container_of_one_confined_instance_is_gone(self):
+        def attest(*selection, code):
+            return self.lapse("exposures", "resolve", *selection, "--container-gone", "--reason", "evicted", code=code)
+
+        for name in "pod", "database":
+            self.cluster.request_active(resource=f"{name}/db")
+        remote = self.abandon("database")
+        self.assertIn("which outlive a container", attest("--point", "database", code=5).stderr)
+        with self.assertRaisesRegex(Exception, "which outlive a container"):
+            self.cluster.call(
+                "operator", "Enforcement", "ResolveExposure", id=int(remote), reason="evicted", container_gone=True
+            )
+        self.lapse("exposures", "resolve", remote, "--include-active", "--reason", "checked")
+
+        first = self.abandon("pod", confined=True)
+        with self.point("pod", scans=False, confined=True) as point:
+            self.assertIn("an instance of pod is registered", attest("--point", "pod", code=5).stderr)
+            point.goodbye(not_ended=True)
+            eventually("both instances have an exposure", lambda: len(self.exposures("--point", "pod")) == 2)
+        self.assertIn("several instances", attest("--point", "pod", code=5).stderr)
+        attest(first, code=0)
+        self.assertEqual(len(self.exposures("--point", "pod")), 1)
+        attest("--point", "pod", code=0)
+        self.assertEqual(self.exposures("--point", "pod"), [])
 
     def test_an_operator_lists_an_exposure_and_attests_it_by_id(self):
         grant = self.cluster.request_active(resource="listed/db")

@@ -9,6 +9,7 @@
 #include "client/cli/exposures.h"
 #include "client/cli/known_name.h"
 #include "client/rpc.h"
+#include "proto/command/exposure.h"
 
 /* Parses the selector flags. Prints any error and returns an exit code. */
 static int parse_selector(const struct cli *cli, struct lapse_exposure_selector *selector)
@@ -36,6 +37,14 @@ static void append_id(struct exposure_ids *list, uint64_t id)
 {
     list->ids = mem_realloc(list->ids, (list->n + 1) * sizeof *list->ids);
     list->ids[list->n++] = id;
+}
+
+static bool has_id(const struct exposure_ids *list, uint64_t id)
+{
+    for (size_t i = 0; i < list->n; i++)
+        if (list->ids[i] == id)
+            return true;
+    return false;
 }
 
 static lapse_result collect_id(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -143,12 +152,9 @@ static lapse_result print_active_grants(void *arg, const void *item, int64_t now
 {
     struct active_search *search = arg;
     const struct lapse_exposure *exposure = item;
-    bool is_selected = false;
     (void)now_ms;
-    for (size_t i = 0; i < search->list->n; i++)
-        is_selected |= search->list->ids[i] == exposure->id;
     /* The attestation of one session does not cover other uses of its grant. */
-    if (!is_selected || exposure->session.id.len > 0)
+    if (!has_id(search->list, exposure->id) || exposure->session.id.len > 0)
         return lapse_ok();
     for (size_t i = 0; i < exposure->n_grants; i++) {
         const struct lapse_get_args args = {.grant_id = exposure->grants[i].grant_id};
@@ -186,17 +192,78 @@ static int refuse_active_grants(struct cli *cli, const struct exposure_ids *list
     return CLI_CONFLICT;
 }
 
+struct instance_search {
+    const struct exposure_ids *list;
+    struct random_id instance; /* The instance of the first selected exposure. */
+};
+
+static lapse_result check_confined_instance(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct instance_search *search = arg;
+    const struct lapse_exposure *exposure = item;
+    (void)now_ms;
+    if (!has_id(search->list, exposure->id))
+        return lapse_ok();
+    if (!exposure->confined || exposure->instance.len != sizeof search->instance.bytes)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, EXPOSURE_NOT_CONFINED, exposure->id);
+    if (random_id_is_zero(&search->instance))
+        memcpy(search->instance.bytes, exposure->instance.data, exposure->instance.len);
+    if (memcmp(search->instance.bytes, exposure->instance.data, exposure->instance.len) != 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "nothing was attested, because the exposures belong to several instances. Pass the IDs of "
+                          "one instance's exposures, which `lapse exposures --output json` shows");
+    return lapse_ok();
+}
+
+/* Fails unless all of the exposures are confined to the container of one instance. The cluster checks each exposure
+ * too, but a node of release 0.5.0 would ignore `container_gone`. Returns an exit code, and has printed the error. */
+static int require_confined_instance(struct cli *cli, const struct exposure_ids *list, const char *point)
+{
+    const struct lapse_list_exposures_args args = {.selector.point = point, .page_token = cli->page_token};
+    struct instance_search search = {.list = list};
+    struct lapse_error error;
+    const lapse_result result = cli_list_each(cli, &cli_exposures, &args, check_confined_instance, &search, &error);
+    return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
+}
+
+static lapse_result check_not_registered(void *cli, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    const struct lapse_point *point = item;
+    (void)now_ms;
+    if (point->absent_since_ms != 0 || strcmp(point->id, cli_text(cli, "point")) != 0)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "nothing was attested, because an instance of %s is registered. Retry after its lease has "
+                      "expired. If a new container uses the same ID, pass the IDs of the old instance's exposures",
+                      point->id);
+}
+
+/* Fails while the point of --point is registered, because its exposure opens only when its lease has expired. Returns
+ * an exit code, and has printed the error. */
+static int require_not_registered(struct cli *cli)
+{
+    const struct lapse_list_points_args args = {.page_token = cli->page_token};
+    struct lapse_error error;
+    const lapse_result result = cli_list_each(cli, &cli_points, &args, check_not_registered, cli, &error);
+    return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
+}
+
 /* Attests each exposure. Continues after an error that concerns only one of them. Returns the first error's exit
  * code. */
 static int attest_each(struct cli *cli, const struct exposure_ids *list, const struct lapse_exposure_selector *selector)
 {
     const bool is_part = selector->grant_id != NULL || selector->subject != NULL || selector->resource != NULL;
-    int code = is_part || cli_given(cli, "include-active") ? CLI_OK : refuse_active_grants(cli, list, selector->point);
+    const bool is_gone = cli_given(cli, "container-gone");
+    int code = CLI_OK;
+    if (is_gone)
+        code = require_confined_instance(cli, list, selector->point);
+    else if (!is_part && !cli_given(cli, "include-active"))
+        code = refuse_active_grants(cli, list, selector->point);
     if (code != CLI_OK)
         return code;
     for (size_t i = 0; i < list->n; i++) {
         const struct lapse_resolve_exposure_args args = {
-            .id = list->ids[i], .reason = cli_text(cli, "reason"), .selector = *selector};
+            .id = list->ids[i], .reason = cli_text(cli, "reason"), .selector = *selector, .container_gone = is_gone};
         struct lapse_roles_change done;
         struct lapse_error error;
         if (lapse_is_ok(lapse_resolve_exposure(cli->client, &args, cli->timeout_ms, &done, &error))) {
@@ -216,8 +283,8 @@ static int attest_each(struct cli *cli, const struct exposure_ids *list, const s
 
 static int attest_matching(struct cli *cli, const struct lapse_exposure_selector *selector, struct exposure_ids *list)
 {
-    int code = list_ids(cli, selector, list);
-    if (code != CLI_OK)
+    int code = cli_given(cli, "container-gone") ? require_not_registered(cli) : CLI_OK;
+    if (code != CLI_OK || (code = list_ids(cli, selector, list)) != CLI_OK)
         return code;
     if (list->n == 0) {
         fputs("lapse: no open exposure matches the selector, so nothing was attested\n", stderr);
@@ -244,8 +311,10 @@ static int cmd_exposures_resolve(struct cli *cli)
     int code = parse_selector(cli, &selector);
     if (code != CLI_OK)
         return code;
-    const bool has_selector =
-        selector.grant_id != NULL || selector.subject != NULL || selector.resource != NULL || selector.point != NULL;
+    const bool is_part = selector.grant_id != NULL || selector.subject != NULL || selector.resource != NULL;
+    const bool has_selector = is_part || selector.point != NULL;
+    if (is_part && cli_given(cli, "container-gone"))
+        return cli_usage_error(cli, "--container-gone applies to a whole instance: use --point or exposure IDs");
     if (has_selector == (cli->n_operands > 0))
         return cli_usage_error(cli,
                                "specify either exposure IDs or a selector (--grant, --subject, --resource, --point)");
@@ -315,6 +384,11 @@ static const struct cli_flag resolve_flags[] = {
         .kind = CLI_SWITCH,
         .help = "with an ID or --point alone, also attest the grants that are still active",
     },
+    {
+        .name = "container-gone",
+        .kind = CLI_SWITCH,
+        .help = "attest only that the container, pod or host of one instance is gone",
+    },
     SELECTOR_FLAGS,
     END,
 };
@@ -342,7 +416,11 @@ const struct cli_command command_exposures_resolve = {
                "--subject or --resource, only the selected part of each exposure is attested, and the rest stays open "
                "under a new ID. An exposure whose grants are unknown cannot be divided: verify its whole scope, and "
                "attest it by its ID.\n\n"
-               "The exit code is 3 if an ID is not open, 5 if an exposure lists active grants or a matching exposure "
+               "An orchestrator uses --container-gone with --point or IDs after it has destroyed a container. The flag "
+               "includes active grants. It applies only to one instance of `lapse agent`, or of `lapse mcp` with a "
+               "server command, that is no longer registered. The cluster rejects it for database backends, roles and "
+               "remote calls, which outlive a container.\n\n"
+               "The exit code is 3 if an ID is not open, 5 if an attestation is rejected or a matching exposure "
                "remains open, and 6 if the selector matches nothing.",
     .flags = resolve_flags,
     .examples = resolve_examples,

@@ -215,6 +215,7 @@ static lapse_result start_point(struct agent *agent, bool accept_new_history, st
     const struct point_options options = {
         .config = &config->point,
         .accept_new_history = accept_new_history,
+        .is_confined = true,
         .guard =
             {
                 .scope = scope,

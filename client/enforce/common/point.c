@@ -79,7 +79,8 @@ struct lapse_client_options point_client_options(const struct point_config *conf
                                          .membership_file = path_or_null(config->client_membership_file)};
 }
 
-static lapse_result open_guard(struct point *point, struct lapse_guard_options options, struct lapse_error *error)
+static lapse_result open_guard(struct point *point, struct lapse_guard_options options, bool is_confined,
+                               struct lapse_error *error)
 {
     const struct point_config *config = point->config;
     struct lapse_guard_callbacks callbacks = point->callbacks.guard;
@@ -99,7 +100,7 @@ static lapse_result open_guard(struct point *point, struct lapse_guard_options o
     options.grants_max = config->grants_max;
     options.head = history_file_head(point->history);
     options.history = history_file_known(point->history);
-    return lapse_guard_open(&options, &callbacks, point, &point->guard, error);
+    return (is_confined ? guard_open_confined : lapse_guard_open)(&options, &callbacks, point, &point->guard, error);
 }
 
 /* ---- The loop */
@@ -218,7 +219,7 @@ lapse_result point_begin(struct point *point, const struct point_options *option
         (void)unlink(config->client_membership_file);
     }
     if (lapse_is_ok(result))
-        result = open_guard(point, options->guard, error);
+        result = open_guard(point, options->guard, options->is_confined, error);
     if (lapse_is_ok(result)) {
         record_progress(point);
         result = point_metrics_start(point, error);

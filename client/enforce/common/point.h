@@ -47,6 +47,7 @@ struct point_options {
     const struct point_config *config; /* Borrowed until point_end. */
     /* Rename the saved history files and accept the cluster's current history (history_file.h). */
     bool accept_new_history;
+    bool is_confined; /* The point's work cannot outlive its container (lapse.v1.Registration.confined). */
     /* The guard's scope, address, locations and session options. Its `max_work_ms` applies if the configuration does
      * not set point.max-work-ms. The other options come from `config`. */
     struct lapse_guard_options guard;

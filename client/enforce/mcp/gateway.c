@@ -234,6 +234,7 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
     const struct point_options options = {
         .config = &gateway->config->point,
         .accept_new_history = accept_new_history,
+        .is_confined = !has_url,
         .guard = {.scope = (const char *const[]){below},
                   .n_scope = 1,
                   .termination = has_url ? LAPSE_TERMINATION_CANCEL_ONLY : LAPSE_TERMINATION_WHILE_RUNNING,

@@ -709,11 +709,11 @@ static void guard_free(struct lapse_guard *guard)
     free(guard);
 }
 
-lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guard_options *options,
-                           const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **out,
-                           struct lapse_error *error)
+static lapse_result open_guard(struct client_thread *thread, bool is_confined,
+                               const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
+                               void *arg, struct lapse_guard **out, struct lapse_error *error)
 {
-    struct guard_settings settings = {0};
+    struct guard_settings settings = {.is_confined = is_confined};
     struct guard_head head = {0};
     bool ends_sessions = callbacks != NULL && callbacks->on_terminate_session != NULL;
     lapse_result result = copy_options(&settings, options, ends_sessions, error);
@@ -766,7 +766,21 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
 lapse_result lapse_guard_open(const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
                               void *arg, struct lapse_guard **out, struct lapse_error *error)
 {
-    return guard_open_on(NULL, options, callbacks, arg, out, error);
+    return open_guard(NULL, false, options, callbacks, arg, out, error);
+}
+
+lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guard_options *options,
+                           const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **out,
+                           struct lapse_error *error)
+{
+    return open_guard(thread, false, options, callbacks, arg, out, error);
+}
+
+lapse_result guard_open_confined(const struct lapse_guard_options *options,
+                                 const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **out,
+                                 struct lapse_error *error)
+{
+    return open_guard(NULL, true, options, callbacks, arg, out, error);
 }
 
 /* --- Closing ------------------------------------------------------------------------------------------------------ */

@@ -65,6 +65,7 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
     wire_put_uint(&writer, lapse_v1_Registration_max_work_ms_tag, settings->max_work_ms);
     wire_put_uint(&writer, lapse_v1_Registration_max_stale_ms_tag, settings->max_stale_ms);
     wire_put_uint(&writer, lapse_v1_Registration_synchronize_first_tag, true);
+    wire_put_uint(&writer, lapse_v1_Registration_confined_tag, settings->is_confined);
     wire_end(&writer, mark);
     CHECK(!writer.failed);
 }

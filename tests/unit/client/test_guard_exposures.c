@@ -1,5 +1,5 @@
 /* Tests what a guard reports about sessions whose termination is unverified, when it confirms a revocation, and when a
- * scan for leftover sessions counts as evidence. The rules E1 to E8 are in docs/design/exposures.md. */
+ * scan for leftover sessions counts as evidence. The rules E1 to E9 are in docs/design/exposures.md. */
 #include "base/clock.h"
 #include "client/lib/guard/limits.h"
 #include "tests/unit/client/guard_fixture.h"

@@ -1,4 +1,4 @@
-/* Exposures and the outcomes of commands. The rules E1 to E8 are in docs/design/exposures.md. */
+/* Exposures and the outcomes of commands. The rules E1 to E9 are in docs/design/exposures.md. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -561,6 +561,35 @@ Test(store_exposures, the_attestation_of_an_absence_waits_for_the_sessions_that_
     advance_to(store, T0 + 35000);
     expect_eq(outcome_of(store, id), OUTCOME_ENFORCED);
     points_finish(store);
+}
+
+Test(store_exposures, E9_a_removed_container_counts_only_for_the_confined_work_of_an_ended_instance)
+{
+    enum { CONFINED, DATABASE, REMOTE_CALL, CASES };
+    for (int i = 0; i < CASES; i++) {
+        struct store *store = fixture_store(NULL);
+        struct command command =
+            register_command("edge-1", 1, i == REMOTE_CALL ? TERMINATION_CANCEL_ONLY : TERMINATION_WHILE_RUNNING);
+        command.register_point.confined = i != DATABASE;
+        must_apply(store, command);
+        points_activate(store, 1);
+        report_grant(store, 1, 2, 1);
+        store = tasks_restored(store);
+        command = fixture_attest(only_exposure(store).id, EVERYTHING);
+        command.resolve_exposure.container_gone = true;
+        expect_eq(apply_for_code(store, command), LAPSE_FAILED_PRECONDITION);
+
+        must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+        store = tasks_restored(store);
+        expect_eq(store_exposures_open(store), 2);
+        for (int j = 0; j < 2; j++) {
+            command = fixture_attest(list_exposures(store, EVERYTHING).last.id, EVERYTHING);
+            command.resolve_exposure.container_gone = true;
+            expect_eq(apply_for_code(store, command), i == CONFINED ? LAPSE_OK : LAPSE_FAILED_PRECONDITION);
+        }
+        expect_eq(store_exposures_open(store), i == CONFINED ? 0 : 2);
+        points_finish(store);
+    }
 }
 
 Test(store_exposures, an_attestation_needs_an_operator_and_a_reason_and_outlasts_later_reports)
