@@ -44,7 +44,7 @@ test('issuers', python, args: [files('login/test_issuers.py')], suite: 'e2e', ti
 
 # Tests with real clusters and a third-party client. They mostly wait, so several run in parallel. The longest ones start first.
 e2e_long = ['durable', 'guarantee', 'bench', 'audit', 'guard', 'pam', 'webhooks', 'bench_links', 'documents', 'proxy', 'login', 'probe', 'failover',
-  'probe_databases', 'provisioner', 'provisioner_mariadb', 'provisioner_program', 'proxy_proof', 'proxy_outage']
+  'probe_databases', 'provisioner', 'provisioner_mariadb', 'provisioner_program', 'proxy_proof', 'proxy_outage', 'proxy_recovery']
 # The number of parallel parts into which each long file is split. See load_tests in harness.py.
 e2e_parts = {'audit': 2, 'bench': 3, 'bench_links': 3, 'documents': 3, 'guarantee': 3, 'guard': 2, 'login': 2, 'pam': 3, 'proxy': 2, 'webhooks': 2}
 e2e_tests = e2e_long + [
@@ -56,7 +56,7 @@ e2e_tests += ['availability', 'drivers', 'plan_addresses', 'postgres_setups', 'p
 e2e_folders = {
   'governance': ['agents', 'apply', 'approvals', 'break_glass', 'eligibility', 'evaluation', 'extend', 'governance_calls', 'insider', 'lock_guarantee', 'locks', 'migration', 'no_match',
     'offboard', 'policies', 'policy_changes', 'admin_roles', 'provenance', 'review', 'tokens'],
-  'databases': ['connect', 'drivers', 'offers', 'postgres_setups', 'probe_databases', 'provisioner', 'provisioner_mariadb', 'provisioner_program', 'proxy', 'proxy_attacks', 'proxy_outage', 'proxy_proof', 'standing', 'tutorial'],
+  'databases': ['connect', 'drivers', 'offers', 'postgres_setups', 'probe_databases', 'provisioner', 'provisioner_mariadb', 'provisioner_program', 'proxy', 'proxy_attacks', 'proxy_outage', 'proxy_proof', 'proxy_recovery', 'standing', 'tutorial'],
   'login': ['after_backup', 'cluster_check', 'console_company', 'console_connect', 'intermediate_ca', 'login', 'login_failover', 'login_renewal', 'login_tutorial', 'movers', 'partial_results', 'responsible'],
   'records': ['audit', 'probe_results', 'evidence', 'report', 'use', 'verify', 'webhooks', 'who'],
 }

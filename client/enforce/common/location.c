@@ -45,30 +45,47 @@ static lapse_result read_directory_id(const char *directory, char id[LINE_SIZE],
     return replace_file(path, slice_str(id), error);
 }
 
-lapse_result point_location(const char *directory, const char *detail, char name[POINT_LOCATION_SIZE],
-                            struct lapse_error *error)
+void point_host_read(struct point_host *host)
 {
-    char host[HOST_NAME_MAX + 1] = "", machine_id[LINE_SIZE] = "", directory_id[LINE_SIZE] = "";
-    lapse_result result = directory[0] == '\0' ? lapse_ok() : read_directory_id(directory, directory_id, error);
-    if (!lapse_is_ok(result))
-        return result;
-    CHECK(gethostname(host, sizeof host) == 0);
-    (void)read_line("/etc/machine-id", machine_id); /* Ignore a failure, because many containers have no machine ID. */
+    *host = (struct point_host){.name = ""};
+    CHECK(gethostname(host->name, sizeof host->name) == 0);
+    (void)read_line("/etc/machine-id", host->machine_id); /* Many containers have no machine ID. */
+}
 
-    const char *const parts[] = {host, machine_id, directory, directory_id, detail};
+static void write_name(const struct point_host *host, const char *directory, const char *directory_id,
+                       const char *detail, char name[POINT_LOCATION_SIZE])
+{
+    const char *const parts[] = {host->name, host->machine_id, directory, directory_id, detail};
     struct slice pieces[ARRAY_LEN(parts)];
     uint8_t hash[SHA256_BYTES];
     for (size_t i = 0; i < ARRAY_LEN(parts); i++)
         pieces[i] = slice_of(parts[i], strlen(parts[i]) + 1);
     sha256_of(pieces, ARRAY_LEN(pieces), hash);
 
-    (void)snprintf(name, POINT_LOCATION_SIZE - 1 - 2 * HASH_BYTES, "%s%s%s%s%s", host, directory[0] == '\0' ? "" : ":",
-                   directory, detail[0] == '\0' ? "" : ",", detail);
+    (void)snprintf(name, POINT_LOCATION_SIZE - 1 - 2 * HASH_BYTES, "%s%s%s%s%s", host->name,
+                   directory[0] == '\0' ? "" : ":", directory, detail[0] == '\0' ? "" : ",", detail);
     char *at = name;
     for (; *at != '\0'; at++)
         *at = *at > ' ' && *at <= '~' ? *at : '_';
     *at++ = '#';
     slice_to_hex(slice_of(hash, HASH_BYTES), at);
+}
+
+void point_location_on(const struct point_host *host, const char *detail, char name[POINT_LOCATION_SIZE])
+{
+    write_name(host, "", "", detail, name);
+}
+
+lapse_result point_location(const char *directory, const char *detail, char name[POINT_LOCATION_SIZE],
+                            struct lapse_error *error)
+{
+    char directory_id[LINE_SIZE] = "";
+    struct point_host host;
+    lapse_result result = directory[0] == '\0' ? lapse_ok() : read_directory_id(directory, directory_id, error);
+    if (!lapse_is_ok(result))
+        return result;
+    point_host_read(&host);
+    write_name(&host, directory, directory_id, detail, name);
     return result;
 }
 

@@ -3,6 +3,7 @@
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_LOCATION_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_LOCATION_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -10,6 +11,16 @@
 #include "proto/command/exposure.h"
 
 #define POINT_LOCATION_SIZE (LIMIT_LOCATION_NAME + 1)
+
+/* The parts of a location's name that identify a host. */
+struct point_host {
+    char name[HOST_NAME_MAX + 1];
+    char machine_id[64]; /* The first line of /etc/machine-id, or "". */
+};
+/* Describes this host. */
+void point_host_read(struct point_host *host);
+/* Writes the name that point_location returns on `host` without a directory. */
+void point_location_on(const struct point_host *host, const char *detail, char name[POINT_LOCATION_SIZE]);
 
 /* Writes a location name for lapse_guard_location. Two processes get the same name only if they have the same host
  * name, machine ID, directory and `detail`.

@@ -6,7 +6,6 @@
 
 #include "base/check.h"
 #include "base/sha256.h"
-#include "client/enforce/common/location.h"
 
 #define HASH_LENGTH (2 * SHA256_BYTES)
 
@@ -44,10 +43,18 @@ static void write_name(const char *text, char name[POINT_LOCATION_SIZE])
 void server_locations_add(struct server_locations *locations, const char *pattern, const char *server, bool is_local,
                           const char *kind, const char *name)
 {
+    struct point_host host;
+    point_host_read(&host);
+    server_locations_add_on(locations, pattern, server, is_local ? &host : NULL, kind, name);
+}
+
+void server_locations_add_on(struct server_locations *locations, const char *pattern, const char *server,
+                             const struct point_host *host, const char *kind, const char *name)
+{
     char *text, *location = mem_calloc(1, POINT_LOCATION_SIZE);
     CHECK(asprintf(&text, "%s,%s=%s", server, kind, name) >= 0);
-    if (is_local)
-        CHECK(lapse_is_ok(point_location("", text, location, NULL)));
+    if (host != NULL)
+        point_location_on(host, text, location);
     else
         write_name(text, location);
     free(text);

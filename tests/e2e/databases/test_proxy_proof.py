@@ -261,7 +261,7 @@ balance roundrobin
         try:
             successor = self.start_linked_proxy("successor")
             self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=7)
-            eventually("the scan waits", lambda: "backends of another proxy are still running" in successor.log())
+            eventually("the scan waits", lambda: "a connected proxy is frozen" in successor.log())
             self.assertFalse(self.is_enforced(grant))
             self.assertTrue(self.has_running_statement(self.server))
         finally:

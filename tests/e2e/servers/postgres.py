@@ -202,7 +202,8 @@ class Postgres:
 
     def enable_tls(self, pki):
         """Gives the running server a certificate for localhost from `pki`, whose CA also verifies clients."""
-        pki.issue("postgres", "workload/postgres", ["localhost"])
+        if not (pki.dir / "postgres.pem").exists():
+            pki.issue("postgres", "workload/postgres", ["localhost"])
         for name, mode in ("postgres.pem", 0o644), ("postgres.key", 0o600), ("ca.pem", 0o644):
             copy = shutil.copy(pki.dir / name, self.data)
             os.chmod(copy, mode)

@@ -1,5 +1,6 @@
 #include "client/enforce/db/proxy/pg_servers.h"
 
+#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,11 +8,14 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 #include "client/enforce/db/postgres/pg_locks.h"
 
 /* Timeout of an attempt to reconnect to a lost server. */
 #define RECONNECT_TIMEOUT_MS 5000
+/* Delay after an attempt has failed. */
+#define RECONNECT_DELAY_MS 500
 
 static void drop_connection(struct pg_server *pg_server)
 {
@@ -49,6 +53,7 @@ bool pg_server_query(struct pg_server *pg_server, const char *sql, const char *c
 {
     if (pg_server->connection == NULL)
         return false;
+    const int64_t sent_ms = clock_boot_ms();
     lapse_result result = lapse_ok();
     /* Discard the cached statistics, because the open transaction would otherwise keep seeing an old list of
      * sessions. */
@@ -56,14 +61,38 @@ bool pg_server_query(struct pg_server *pg_server, const char *sql, const char *c
         result = server_query_value(pg_server->connection, "select pg_stat_clear_snapshot()", NULL, 0, NULL, 0, error);
     if (lapse_is_ok(result))
         result = server_query_value(pg_server->connection, sql, parameters, n, value, size, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
+        pg_server->running_ms = sent_ms;
         return true;
+    }
     if (result.code != LAPSE_RESOURCE_EXHAUSTED)
         /* Keep the connection if the server is out of memory, because the server would reject a new connection. */
         drop_connection(pg_server);
     else if (pg_server->keeps_locks)
         renew_locks(pg_server);
     return false;
+}
+
+/* Uses the simple protocol, which leaves no snapshot behind. */
+static bool run_script(PGconn *connection, const char *sql)
+{
+    PGresult *result = PQexec(connection, sql);
+    const bool has_succeeded = PQresultStatus(result) == PGRES_COMMAND_OK;
+    PQclear(result);
+    return has_succeeded;
+}
+
+bool pg_server_try(struct pg_server *pg_server, const char *sql)
+{
+    char *script;
+    if (pg_server->connection == NULL || !pg_server->keeps_locks)
+        return false;
+    CHECK(asprintf(&script, "savepoint attempt; %s; release attempt", sql) >= 0);
+    const bool has_succeeded = run_script(pg_server->connection, script);
+    free(script);
+    if (!has_succeeded && !run_script(pg_server->connection, "rollback to attempt; release attempt"))
+        drop_connection(pg_server);
+    return has_succeeded;
 }
 
 void pg_servers_yield_locks(struct pg_servers *pg_servers)
@@ -120,15 +149,24 @@ static bool find_problem(struct pg_server *pg_server, const struct proxy_databas
 
 static bool identify_server(struct pg_server *pg_server, struct lapse_error *error)
 {
-    static const char line[] = "select case when pg_is_in_recovery() then 'standby'"
-                               " else left(pg_walfile_name(pg_current_wal_lsn()), 8) end";
-    char max[16];
-    bool known = pg_server_query(pg_server, pg_server_identity, NULL, 0, pg_server->identity,
-                                 sizeof pg_server->identity, error) &&
-                 pg_server_query(pg_server, line, NULL, 0, pg_server->line, sizeof pg_server->line, error) &&
-                 pg_server_query(pg_server, pg_prepared_max, NULL, 0, max, sizeof max, error);
-    pg_server->prepares = known && max[0] != '\0';
-    return known;
+    static const char sql[] =
+        "select concat_ws(' ', case when pg_is_in_recovery() then 'standby'"
+        " else left(pg_walfile_name(pg_current_wal_lsn()), 8) end,"
+        " concat(host(inet_server_addr()), ':', current_setting('port')), extract(epoch from stats_reset),"
+        " floor(extract(epoch from clock_timestamp() - pg_postmaster_start_time()) * 1000)) from pg_stat_archiver";
+    char max[16], facts[160];
+    int64_t uptime_ms;
+    if (!pg_server_query(pg_server, pg_server_identity, NULL, 0, pg_server->identity, sizeof pg_server->identity,
+                         error) ||
+        !pg_server_query(pg_server, sql, NULL, 0, facts, sizeof facts, error) ||
+        !pg_server_query(pg_server, pg_prepared_max, NULL, 0, max, sizeof max, error))
+        return false;
+    if (sscanf(facts, "%15s %63s %31s %" SCNd64, pg_server->line, pg_server->endpoint, pg_server->statistics,
+               &uptime_ms) != 4)
+        return lapse_is_ok(lapse_fail(error, LAPSE_UNAVAILABLE, "cannot identify the server from \"%s\"", facts));
+    pg_server->started_ms = clock_boot_ms() - uptime_ms;
+    pg_server->prepares = max[0] != '\0';
+    return true;
 }
 
 /* Validates and identifies the server. Takes ownership of the connection. */
@@ -168,23 +206,41 @@ static bool is_alive(struct pg_server *pg_server)
            pg_server->connection != NULL;
 }
 
+bool pg_server_has_same_origin(const struct pg_server *a, const struct pg_server *b)
+{
+    return strncmp(a->identity, b->identity, strcspn(a->identity, " ") + 1) == 0;
+}
+
+bool pg_server_was_standby(const struct pg_server *pg_server)
+{
+    return strcmp(pg_server->line, "standby") == 0;
+}
+
 /* Returns true if `fresh` is the same server after a restart, which has rolled back its transactions and closed all
- * sessions. A promoted standby has another timeline. Two standbys cannot be distinguished in this way. */
+ * sessions. A timeline has only one primary. A standby, or a server that has changed its role, must have started after
+ * `old` last responded. It must also have the same data directory, or the same address among several configured
+ * servers. A single configured address proves nothing, because a failover may move it. */
 static bool has_restarted(struct pg_server *old, const struct pg_server *fresh)
 {
-    size_t id = strcspn(old->identity, " ");
-    return strncmp(old->identity, fresh->identity, id + 1) == 0 && strcmp(old->line, fresh->line) == 0 &&
-           strcmp(old->line, "standby") != 0 && !is_alive(old);
+    const bool is_same_primary = strcmp(old->line, fresh->line) == 0 && !pg_server_was_standby(old);
+    const bool is_same_directory = strcmp(old->statistics, fresh->statistics) == 0;
+    const bool is_same_address =
+        old->at[0] != '\0' && strcmp(old->at, fresh->at) == 0 && strcmp(old->endpoint, fresh->endpoint) == 0;
+    const bool is_successor = fresh->started_ms >= old->running_ms && (is_same_directory || is_same_address);
+    return pg_server_has_same_origin(old, fresh) && (is_same_primary || is_successor) && !is_alive(old);
 }
 
 static struct pg_server *find_slot(struct pg_servers *pg_servers, const struct pg_server *fresh)
 {
     struct pg_server *unused = NULL;
+    for (int i = 0; i < PG_SERVERS_MAX; i++)
+        if (strcmp(pg_servers->items[i].identity, fresh->identity) == 0)
+            return &pg_servers->items[i];
     for (int i = PG_SERVERS_MAX - 1; i >= 0; i--) {
         struct pg_server *pg_server = &pg_servers->items[i];
         if (pg_server->identity[0] == '\0')
             unused = pg_server;
-        else if (strcmp(pg_server->identity, fresh->identity) == 0 || has_restarted(pg_server, fresh))
+        else if (has_restarted(pg_server, fresh))
             return pg_server;
     }
     return unused;
@@ -260,7 +316,7 @@ static void poll_reconnect(struct pg_servers *pg_servers, struct pg_server *pg_s
     PGconn *made = pg_server->reconnecting;
     pg_server->reconnecting = NULL;
     if (lapse_is_ok(inspect_server(pg_servers, made, &fresh, &error)))
-        (void)store_server(pg_servers, &fresh);
+        pg_server->is_replaced = store_server(pg_servers, &fresh) != pg_server - pg_servers->items;
 }
 
 /* Advances the reconnection. Returns true if it must be called again soon. */
@@ -276,7 +332,10 @@ static bool step_reconnect(struct pg_servers *pg_servers, struct pg_server *pg_s
     } else if (pg_server->reconnecting != NULL && PQstatus(pg_server->reconnecting) != CONNECTION_BAD) {
         poll_reconnect(pg_servers, pg_server);
     }
-    return pg_server->reconnecting != NULL && PQstatus(pg_server->reconnecting) != CONNECTION_BAD;
+    if (pg_server->reconnecting == NULL || PQstatus(pg_server->reconnecting) != CONNECTION_BAD)
+        return pg_server->reconnecting != NULL;
+    pg_server->again_ms = min_i64(pg_server->again_ms, clock_boot_ms() + RECONNECT_DELAY_MS);
+    return false;
 }
 
 bool pg_servers_reconnect(struct pg_servers *pg_servers)

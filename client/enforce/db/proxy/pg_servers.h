@@ -15,7 +15,14 @@ struct pg_server {
     char identity[96];  /* Result of pg_server_identity, or "" if this slot is unused. */
     char line[16];      /* PostgreSQL timeline, which changes when a standby is promoted. */
     char at[300];       /* HOST:PORT, if several servers are configured. */
-    bool prepares;      /* Prepared transactions, which outlive their session, are enabled. */
+    char endpoint[64];  /* The server's own IP address and port. */
+    /* When the server's statistics were created. They survive a clean shutdown, but not a crash or a base backup. */
+    char statistics[32];
+    int64_t started_ms;      /* The server started no later than this time. */
+    int64_t running_ms;      /* The server was still running at or after this time. */
+    bool is_replaced;        /* `at` now leads to a different server. */
+    uint32_t n_publications; /* Number of times that this connection has published its claims (claims.h). */
+    bool prepares;           /* Prepared transactions, which outlive their session, are enabled. */
     bool keeps_locks; /* The connection holds the locks that a termination needs (pg_locks.h) in an open transaction. */
     bool restarted;   /* Set when a restart is detected. The caller clears it. */
     uint32_t n;       /* Number of sessions on this server, which the caller maintains. */
@@ -52,5 +59,13 @@ void pg_servers_rename(struct pg_servers *pg_servers);
  * connection is then dropped, unless the server has only run out of a resource. */
 bool pg_server_query(struct pg_server *pg_server, const char *sql, const char *const *parameters, int n, char *value,
                      size_t size, struct lapse_error *error);
+
+/* Runs statements without parameters in the open transaction. A failure does not abort that transaction, so it keeps
+ * its locks. Returns false on failure. */
+bool pg_server_try(struct pg_server *pg_server, const char *sql);
+/* Returns true if both servers have the same system identifier, as a primary and its standbys do. */
+bool pg_server_has_same_origin(const struct pg_server *a, const struct pg_server *b);
+/* Returns true if the server was a standby when the connection was opened. */
+bool pg_server_was_standby(const struct pg_server *pg_server);
 
 #endif

@@ -273,8 +273,10 @@ static void on_tick(struct point *point)
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct lapse_guard_status status;
     lapse_guard_get_status(point->guard, &status);
-    for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
+    for (uint32_t i = 0; i < proxy->n_watchdogs; i++) {
         session_host_renew_watchdog(&proxy->host, proxy->host.upstreams[i].watchdog);
+        session_host_confirm(&proxy->host, &proxy->host.upstreams[i]);
+    }
     session_host_tick(&proxy->host);
     if (status.state == LAPSE_GUARD_DECIDING && !proxy->host.draining)
         step_scans(proxy);
@@ -310,7 +312,7 @@ static lapse_result start_point(struct proxy *proxy, const struct proxy_config *
     struct server_locations locations = {0};
     for (uint32_t i = 0; i < config->n_databases; i++) {
         scope[i] = config->databases[i].resource;
-        scan_add_locations(&config->databases[i], &locations);
+        scan_add_locations(proxy->scans[i], &locations);
     }
     server_locations_fit(&locations);
     const struct point_options options = {

@@ -8,42 +8,45 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/proxy/claims.h"
 #include "client/enforce/db/proxy/leftovers.h"
+#include "client/enforce/db/proxy/local_server.h"
 
+/* Interval between the steps of a scan that has to wait. It allows each watchdog to publish twice, or to reconnect. */
 #define RETRY_MS 1000
 /* Size of an array of process IDs. PostgreSQL has fewer than 2^18 backends, and Linux has IDs of at most 7 digits. */
 #define PIDS_SIZE (8u << 18)
 
-/* A condition that is true unless another proxy's watchdog is connected. The parameter is this proxy's watchdog
- * name. */
-#define IS_ALONE(parameter)                                                                                            \
-    "not exists (select from pg_stat_activity w where w.usename = current_user and w.datname = current_database()"     \
-    " and starts_with(w.application_name, '" WATCHDOG_APPLICATION "') and w.application_name <> " parameter ")"
+/* From PostgreSQL 18, pg_stat_activity lists a starting backend, but without a role and a database. */
+#define LISTS_STARTING "current_setting('server_version_num')::int >= 180000"
 
-enum scan_phase { SCAN_LISTING, SCAN_TERMINATING, SCAN_DONE };
+enum scan_phase { SCAN_LISTING, SCAN_TERMINATING, SCAN_ROLLING_BACK, SCAN_DONE };
 
 struct scanned_server {
     char address[AGENT_PATH_SIZE];
+    bool is_local;          /* The address depends on the host. */
+    struct point_host host; /* The host in the locations, if `is_local`. */
     enum scan_phase phase;
-    char *pids;             /* the roles' backends at the time of the listing, as an array */
-    char listed_at[32];     /* The time of the listing, in seconds by the server's clock. */
+    char identity[96]; /* The server on which the backends were listed. */
+    char *pids;        /* The listed backends that are not accounted for yet, as an array. */
+    char counters[CLAIMS_COUNTERS_SIZE];
+    char cleared_at[32];    /* When `pids` became empty, in seconds by the server's clock. */
     bool accepts_passwords; /* One of the roles accepted passwords at the last check. */
 };
 
 struct scan {
     const struct proxy_database *registered;
     uint32_t index;
-    const char *watchdog;
+    const char *watchdog, *state_directory;
     int64_t started_us; /* 0: no scan is running */
     _Atomic(int64_t) verified_us;
     struct worker_job job;
     _Atomic(bool) is_working; /* the worker owns `started_us` and the members below */
     struct proxy_database database;
     char roles[SERVER_NAMES_SIZE(LIMIT_DATABASE_ROLES)];
-    struct buf own_pids;
     struct scanned_server *servers;
     uint32_t n_servers, capacity;
-    int64_t worked_us, retry_us;
+    int64_t retry_us;
     struct lapse_error logged;
 };
 
@@ -56,51 +59,121 @@ static bool next_address(const struct proxy_database *database, const char **res
     return len > 0;
 }
 
-void scan_add_locations(const struct proxy_database *database, struct server_locations *locations)
+/* ---- On the worker. Each function returns false if the step must be retried. It sets `error`, unless the wait is a
+ * normal part of the scan. */
+
+static bool is_empty(const char *pids)
 {
-    char address[AGENT_PATH_SIZE], server[2 * AGENT_PATH_SIZE];
-    for (const char *rest = database->server; next_address(database, &rest, address);) {
-        const bool is_local = proxy_database_is_local(database) || server_host_is_local(address);
-        (void)snprintf(server, sizeof server, "postgresql:%s/%s", address, database->database);
-        for (uint32_t i = 0; i < database->n_roles; i++)
-            server_locations_add(locations, database->resource, server, is_local, "login", database->roles[i].name);
-    }
+    return strcmp(pids, "{}") == 0;
 }
 
-/* ---- On the worker. Each function returns false, and sets `error`, if the step must be retried. */
+/* Replaces `pids` with its elements that are backends of the roles, or still starting. If `pids` is NULL, lists all of
+ * these. A starting backend has no role in pg_stat_activity, and may stay in that state for minutes during its
+ * authentication or its post_auth_delay. It is in a transaction, so pg_locks shows it. The locks are read first,
+ * because a backend gets its role before it leaves that transaction. */
+static bool find_backends(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+                          struct lapse_error *error)
+{
+    /* A standby's startup process has a transaction too, in a slot after those of clients. */
+    static const char find_transactions[] =
+        "select array(select pid from pg_locks where locktype = 'virtualxid' and granted and not (" LISTS_STARTING
+        " and split_part(virtualxid, '/', 1)::int >= current_setting('max_connections')::int))";
+    static const char find[] =
+        "select array(select pid from unnest($2::int[]) t(pid) full join pg_stat_activity a using (pid)"
+        " where ($3::int[] is null or pid = any($3::int[])) and (a.usename = any($1::text[])"
+        " and a.datname = current_database() or t.pid is not null and (a.pid is null or " LISTS_STARTING
+        " and a.usesysid is null and a.datid is null)))";
+    char *found = mem_alloc(PIDS_SIZE);
+    const char *const parameters[] = {scan->roles, found, server->pids};
+    if (!pg_server_query(pg_server, find_transactions, NULL, 0, found, PIDS_SIZE, error) ||
+        !pg_server_query(pg_server, find, parameters, 3, found, PIDS_SIZE, error)) {
+        free(found);
+        return false;
+    }
+    free(server->pids);
+    server->pids = mem_realloc(found, strlen(found) + 1);
+    return true;
+}
 
 static bool list_backends(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                           struct lapse_error *error)
 {
-    static const char sql[] = "select '{' || coalesce(string_agg(pid::text, ','), '') || '}' from pg_stat_activity"
-                              " where usename = any($1::text[]) and datname = current_database()";
-    const char *const parameters[] = {scan->roles};
-    server->pids = mem_realloc(server->pids, PIDS_SIZE);
-    if (!pg_server_query(pg_server, sql, parameters, 1, server->pids, PIDS_SIZE, error) ||
-        !pg_server_query(pg_server, "select extract(epoch from clock_timestamp())", NULL, 0, server->listed_at,
-                         sizeof server->listed_at, error))
+    free(server->pids);
+    server->pids = NULL;
+    if (!find_backends(scan, server, pg_server, error) ||
+        !claims_read_counters(pg_server, scan->roles, "{}", server->counters, error))
         return false;
-    server->pids = mem_realloc(server->pids, strlen(server->pids) + 1);
+    if (server->is_local)
+        local_server_record(&(struct local_server){scan->state_directory, &scan->database, server->address},
+                            &server->host, pg_server->connection);
+    memcpy(server->identity, pg_server->identity, sizeof server->identity);
     server->phase = SCAN_TERMINATING;
-    return true;
+    return is_empty(server->pids);
+}
+
+/* Removes the claimed backends from `pids`. Succeeds only if no watchdog has connected or disconnected since the
+ * previous step, because the sessions of a watchdog that is reconnecting have no claims. */
+static bool drop_claimed(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+                         struct lapse_error *error)
+{
+    char counters[CLAIMS_COUNTERS_SIZE];
+    if (!claims_read_counters(pg_server, scan->roles, server->counters, counters, error))
+        return false;
+    if (strcmp(counters, server->counters) != 0) {
+        memcpy(server->counters, counters, sizeof counters);
+        return false;
+    }
+    const size_t size = strlen(server->pids) + 1;
+    char *unclaimed = mem_calloc(1, size);
+    bool is_known = claims_subtract(pg_server, scan->roles, counters, server->pids, unclaimed, size, error);
+    if (is_known && unclaimed[0] == '\0')
+        is_known = lapse_is_ok(lapse_fail(error, LAPSE_UNAVAILABLE,
+                                          "a connected proxy is frozen, has no lease or is of release 0.5.0, and may "
+                                          "own these backends: %.200s",
+                                          server->pids));
+    if (is_known)
+        memcpy(server->pids, unclaimed, size);
+    free(unclaimed);
+    return is_known;
+}
+
+/* Removes parallel workers from `pids`. They have no claims, and exit before their leader. Without pg_read_all_stats,
+ * only their own role can recognize them. If that login fails, they are terminated like other backends. */
+static void drop_parallel_workers(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+                                  const char *role)
+{
+    static const char find[] = "select 1 from pg_stat_activity where pid = any($1::int[]) and usename = $2 limit 1";
+    static const char subtract[] =
+        "select array(select unnest($1::int[]) except select pid from pg_stat_activity where leader_pid <> pid)";
+    const struct server_login login = {.role = role, .application = "lapse proxy: scan", .at = pg_server->at};
+    const char *const parameters[] = {server->pids, role};
+    char found[2];
+    struct lapse_error ignored;
+    struct pg_server as_role = {.n = 0};
+    if (pg_server_query(pg_server, find, parameters, 2, found, sizeof found, &ignored) && found[0] != '\0' &&
+        lapse_is_ok(server_connect(&scan->database, &login, &as_role.connection, &ignored)))
+        (void)pg_server_query(&as_role, subtract, parameters, 1, server->pids, strlen(server->pids) + 1, &ignored);
+    PQfinish(as_role.connection);
 }
 
 static bool terminate_backends(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                                struct lapse_error *error)
 {
-    static const char sql[] = "select string_agg(pid::text, ', '), count(case when " IS_ALONE(
-        "$4") " then pg_terminate_backend(pid) end)"
-              " from pg_stat_activity where usename = any($1::text[]) and pid = any($2::int[]) and pid <> "
-              "all($3::int[])";
-    const char *const parameters[] = {scan->roles, server->pids, (const char *)scan->own_pids.data, scan->watchdog};
-    char running[100];
-    if (!pg_server_query(pg_server, sql, parameters, 4, running, sizeof running, error))
+    static const char sql[] =
+        "select count(pg_terminate_backend(pid)) from pg_stat_activity"
+        " where usename = any($1::text[]) and datname = current_database() and pid = any($2::int[])";
+    if (!is_empty(server->pids) && !find_backends(scan, server, pg_server, error))
         return false;
-    if (running[0] == '\0')
+    if (!is_empty(server->pids) && !drop_claimed(scan, server, pg_server, error))
+        return false;
+    for (uint32_t i = 0; i < scan->registered->n_roles && !is_empty(server->pids); i++)
+        drop_parallel_workers(scan, server, pg_server, scan->registered->roles[i].name);
+    if (is_empty(server->pids))
         return true;
-    /* The backends that are still running can prepare further transactions. */
-    (void)snprintf(server->listed_at, sizeof server->listed_at, "infinity");
-    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "backends of another proxy are still running: %s", running);
+    const char *const parameters[] = {scan->roles, server->pids};
+    if (pg_server_query(pg_server, sql, parameters, 2, NULL, 0, error))
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "backends that no proxy owns are still running or starting: %.200s",
+                         server->pids);
     return false;
 }
 
@@ -114,20 +187,18 @@ static bool roll_back_prepared(const struct scan *scan, const struct scanned_ser
         " any($1::text[]) and pg_has_role(r.oid, p.owner, 'member') where p.database = current_database()"
         " and p.prepared <= to_timestamp($2::float8) limit 1";
     static const char find_idle_time[] =
-        "select extract(epoch from statement_timestamp()) where $2::text = any($1::text[]) and " IS_ALONE(
-            "$3") " and not exists (select from pg_stat_activity where usename = $2::text and datname = "
-                  "current_database())";
+        "select extract(epoch from statement_timestamp()) where $2::text = any($1::text[])"
+        " and not exists (" CLAIMS_WATCHDOGS " and application_name <> $3)"
+        " and not exists (select from pg_stat_activity where usename = $2::text and datname = current_database())";
     char owner[LIMIT_DATABASE_NAME + 1], idle_at[32];
-    const char *const listed[] = {scan->roles, server->listed_at};
+    const char *const listed[] = {scan->roles, server->cleared_at};
     const char *const owned[] = {scan->roles, owner, scan->watchdog};
     if (!pg_server_query(pg_server, find, listed, 2, owner, sizeof owner, error))
         return false;
     if (owner[0] == '\0')
         return true;
     if (pg_server_query(pg_server, find_idle_time, owned, 3, idle_at, sizeof idle_at, error) &&
-        (idle_at[0] == '\0' || (pg_server_query(pg_server, pg_server_identity, NULL, 0, pg_server->identity,
-                                                sizeof pg_server->identity, error) &&
-                                leftovers_roll_back_role(&scan->database, pg_server, owner, "0", idle_at, error))))
+        (idle_at[0] == '\0' || leftovers_roll_back_role(&scan->database, pg_server, owner, "0", idle_at, error)))
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another proxy may have left a prepared transaction of %s", owner);
     return false;
 }
@@ -148,17 +219,34 @@ static bool check_passwords(const struct scan *scan, struct scanned_server *serv
     return true;
 }
 
+static bool clear_server(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+                         struct lapse_error *error)
+{
+    /* A backend can prepare transactions until it has exited. */
+    if (server->phase == SCAN_TERMINATING &&
+        (!terminate_backends(scan, server, pg_server, error) ||
+         !pg_server_query(pg_server, "select extract(epoch from clock_timestamp())", NULL, 0, server->cleared_at,
+                          sizeof server->cleared_at, error)))
+        return false;
+    server->phase = SCAN_ROLLING_BACK;
+    return roll_back_prepared(scan, server, pg_server, error);
+}
+
 static bool step_server(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                         struct lapse_error *error)
 {
+    if (!pg_server_query(pg_server, pg_server_identity, NULL, 0, pg_server->identity, sizeof pg_server->identity,
+                         error))
+        return false;
     /* Check for passwords before listing the backends, because a user can log in for as long as a role accepts
-     * passwords. */
-    if (server->phase == SCAN_LISTING)
+     * passwords. Process IDs and counters are valid only on the server that reported them. */
+    if (server->phase == SCAN_LISTING || strcmp(server->identity, pg_server->identity) != 0) {
+        server->phase = SCAN_LISTING;
         return check_passwords(scan, server, pg_server, error) && list_backends(scan, server, pg_server, error);
-    const bool is_clean =
-        terminate_backends(scan, server, pg_server, error) && roll_back_prepared(scan, server, pg_server, error);
+    }
+    const bool is_clean = clear_server(scan, server, pg_server, error);
     if (!server->accepts_passwords) {
-        server->phase = is_clean ? SCAN_DONE : SCAN_TERMINATING;
+        server->phase = is_clean ? SCAN_DONE : server->phase;
         return is_clean;
     }
     if (!check_passwords(scan, server, pg_server, error) || server->accepts_passwords)
@@ -189,17 +277,17 @@ static void run_step(struct worker_job *job)
         has_failed |= server->phase != SCAN_DONE && !visit_server(scan, server, &error);
         is_done = is_done && server->phase == SCAN_DONE;
     }
-    if (has_failed && strcmp(error.message, scan->logged.message) != 0)
+    const bool has_error = has_failed && error.message[0] != '\0';
+    if (has_error && strcmp(error.message, scan->logged.message) != 0)
         log_warn("the scan for sessions and transactions left by other proxies is incomplete; retrying",
                  LOG_STR("database", scan->database.name), LOG_STR("error", error.message));
-    if (has_failed || is_done)
+    if (has_error || is_done)
         scan->logged = error;
     if (is_done) {
         scan->verified_us = scan->started_us;
         scan->started_us = 0;
     }
-    scan->worked_us = clock_boot_us();
-    scan->retry_us = has_failed ? scan->worked_us + RETRY_MS * 1000 : 0;
+    scan->retry_us = has_failed ? clock_boot_us() + RETRY_MS * 1000 : 0;
     scan->is_working = false;
 }
 
@@ -212,14 +300,30 @@ struct scan *scan_new(const struct proxy_config *config, uint32_t database, cons
     scan->registered = &config->databases[database];
     scan->index = database;
     scan->watchdog = watchdog;
+    scan->state_directory = config->point.state_directory;
     scan->job.run = run_step;
-    buf_init(&scan->own_pids, PIDS_SIZE);
     for (const char *rest = scan->registered->server; next_address(scan->registered, &rest, address);) {
         ARRAY_GROW(scan->servers, scan->n_servers, scan->capacity);
         scan->servers[scan->n_servers] = (struct scanned_server){.phase = SCAN_LISTING};
         memcpy(scan->servers[scan->n_servers++].address, address, sizeof address);
     }
     return scan;
+}
+
+void scan_add_locations(struct scan *scan, struct server_locations *locations)
+{
+    const struct proxy_database *database = scan->registered;
+    char name[2 * AGENT_PATH_SIZE];
+    for (struct scanned_server *server = scan->servers; server < scan->servers + scan->n_servers; server++) {
+        server->is_local = proxy_database_is_local(database) || server_host_is_local(server->address);
+        if (server->is_local)
+            local_server_choose_host(&(struct local_server){scan->state_directory, database, server->address},
+                                     &server->host);
+        (void)snprintf(name, sizeof name, "postgresql:%s/%s", server->address, database->database);
+        for (uint32_t i = 0; i < database->n_roles; i++)
+            server_locations_add_on(locations, database->resource, name, server->is_local ? &server->host : NULL,
+                                    "login", database->roles[i].name);
+    }
 }
 
 void scan_free(struct scan *scan)
@@ -229,7 +333,6 @@ void scan_free(struct scan *scan)
     for (uint32_t i = 0; i < scan->n_servers; i++)
         free(scan->servers[i].pids);
     free(scan->servers);
-    buf_free(&scan->own_pids);
     free(scan);
 }
 
@@ -250,10 +353,6 @@ void scan_step(struct scan *scan, const struct session_host *host, int64_t since
     const char *trouble;
     /* A ready watchdog has verified that the address leads to a server, and not to a pooler. */
     if (scan->is_working || clock_boot_us() < scan->retry_us || !watchdog_is_ready(upstream->watchdog, &trouble))
-        return;
-    /* The listing may contain the backend of a login that was in progress. */
-    buf_clear(&scan->own_pids);
-    if (!session_host_list_backends(host, upstream, scan->worked_us, &scan->own_pids))
         return;
     scan->database = host->settings->config.databases[scan->index];
     if (scan->started_us == 0 || scan->started_us < since_us)

@@ -1,10 +1,11 @@
 /* Scans the servers of one database for the work of other proxies (docs/concepts/revocations.md).
  *
- *   LISTING: record the roles' backends --> TERMINATING: those that are not this proxy's, and prepared transactions
- *                                       --> DONE
+ *   LISTING: record the roles' backends, and all backends that are still starting
+ *     --> TERMINATING: drop those that a running proxy claims (claims.h), and terminate the rest
+ *     --> ROLLING_BACK: prepared transactions --> DONE
  *
- * The server does not record which proxy opened a backend. While another proxy's watchdog is connected to the database,
- * the scan therefore terminates nothing, and waits until the listed backends have exited. The scan is also incomplete
+ * The scan terminates nothing while a connected watchdog does not publish its claims, because its proxy is frozen, has
+ * no lease or is of release 0.5.0. It then waits until the listed backends have exited. The scan is also incomplete
  * while a role accepts passwords (open_roles.h), or while one of the servers is unreachable.
  *
  * All functions run on the proxy's loop. The queries run on a login worker, so they never delay the watchdog. */
@@ -16,10 +17,11 @@
 
 struct scan;
 
-/* Adds the locations that a scan of the database covers: each role on each server. */
-void scan_add_locations(const struct proxy_database *database, struct server_locations *locations);
 /* Borrows `config`, which has the registered roles, and `watchdog`, the application_name of this proxy's watchdogs. */
 struct scan *scan_new(const struct proxy_config *config, uint32_t database, const char *watchdog);
+/* Adds the locations that the scan covers: each role on each server. Call it once, before the first step. It can block
+ * for a few seconds (local_server.h). */
+void scan_add_locations(struct scan *scan, struct server_locations *locations);
 /* Call it after the login workers have stopped. Accepts NULL. */
 void scan_free(struct scan *scan);
 /* Continues the running scan, unless that started before `since_us`; otherwise starts one. Call it periodically. */

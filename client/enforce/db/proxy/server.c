@@ -119,7 +119,8 @@ static void add_address(struct parameters *parameters, const struct proxy_databa
 
 /* Settings for the proxy's own connections. They override those of the database and the role, which are meant for
  * users. A serializable transaction may wait for other transactions before a SELECT starts, and a COMMIT may wait for a
- * standby that is down. */
+ * standby that is down. The TCP timeouts make the server drop the watchdog of a dead host, which scans would wait
+ * for. */
 static const struct proxy_setting own_settings[] = {{"search_path", "pg_catalog"},
                                                     {"statement_timeout", "0"},
                                                     {"lock_timeout", "0"},
@@ -127,7 +128,10 @@ static const struct proxy_setting own_settings[] = {{"search_path", "pg_catalog"
                                                     {"idle_in_transaction_session_timeout", "0"},
                                                     {"default_transaction_isolation", "read committed"},
                                                     {"synchronous_commit", "local"},
-                                                    {"local_preload_libraries", ""}};
+                                                    {"local_preload_libraries", ""},
+                                                    {"tcp_keepalives_idle", TCP_SILENCE_S},
+                                                    {"tcp_keepalives_interval", "2"},
+                                                    {"tcp_user_timeout", "20000"}};
 
 /* Appends "-c NAME=VALUE". Escapes whitespace and backslashes, so that a client cannot inject another option through a
  * value. */

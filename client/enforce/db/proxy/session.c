@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "client/enforce/db/proxy/limits.h"
 #include "client/enforce/db/proxy/session_internal.h"
 
@@ -273,19 +274,23 @@ void session_host_free(struct session_host *host)
     }
 }
 
-bool session_host_list_backends(const struct session_host *host, const struct upstream *upstream, int64_t since_us,
-                                struct buf *pids)
+void session_host_confirm(const struct session_host *host, const struct upstream *upstream)
 {
+    struct order order = {.kind = ORDER_CONFIRM, .since_ms = clock_boot_ms()};
+    struct lapse_guard_status status;
     const struct session *session;
-    TAILQ_FOREACH (session, &host->sessions, entry)
-        if (session->upstream == upstream && session->working && session->login_us <= since_us)
-            return false;
-    CHECK(lapse_is_ok(buf_printf(pids, "{0")));
-    TAILQ_FOREACH (session, &host->sessions, entry)
-        if (session->upstream == upstream && session->watched)
-            CHECK(lapse_is_ok(buf_printf(pids, ",%d", session->backend)));
-    CHECK(lapse_is_ok(buf_append(pids, "}", 2)));
-    return true;
+    lapse_guard_get_status(host->point->guard, &status);
+    TAILQ_FOREACH (session, &host->sessions, entry) {
+        if (session->upstream != upstream)
+            continue;
+        if (session->working)
+            order.since_ms = min_i64(order.since_ms, session->login_us / 1000);
+        /* The watchdog does not claim the backend of a lost session. */
+        else if (session->access != NULL && session->lost[0] == '\0' &&
+                 (status.state != LAPSE_GUARD_DECIDING || !lapse_guard_session_is_valid(session->access)))
+            return;
+    }
+    watchdog_order(upstream->watchdog, &order);
 }
 
 void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog)

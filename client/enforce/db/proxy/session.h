@@ -66,10 +66,6 @@ bool session_host_is_drained(const struct session_host *host);
 void session_host_close(struct session_host *host);
 /* Frees the sessions whose termination was never verified. Call it after the guard has been closed. */
 void session_host_free(struct session_host *host);
-/* Appends the process IDs of the sessions at `upstream`, as a PostgreSQL array with a final NUL. Returns false, and
- * appends nothing, while a login that began before `since_us` is in progress. */
-bool session_host_list_backends(const struct session_host *host, const struct upstream *upstream, int64_t since_us,
-                                struct buf *pids);
 
 /* The tls_accept_cb and tls_opening_cb of the proxy's listener. `arg` is the host. */
 bool session_accept(void *arg, struct stream *client, const char *address);
@@ -87,6 +83,9 @@ void session_on_watchdog_report(void *session, enum watchdog_report_kind report,
 void session_host_tick(struct session_host *host);
 /* Sends the watchdog the time at which it must terminate all sessions if the proxy freezes. */
 void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog);
+/* Lets the watchdog of `upstream` publish its claims (claims.h), unless a session has no lease or is losing access.
+ * Call it periodically. */
+void session_host_confirm(const struct session_host *host, const struct upstream *upstream);
 /* Terminates all sessions, and sends `why` to their clients. */
 void session_end_all(struct session_host *host, const char *why);
 

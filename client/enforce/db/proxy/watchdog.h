@@ -65,17 +65,21 @@ enum order_kind {
     ORDER_CANCEL,   /* Cancel only the running statement. CANCELLED follows. */
     ORDER_PREPARED, /* The session has prepared a transaction, which would outlive the session. */
     ORDER_DEADLINE, /* Terminate this session at `until_ms`. */
-    ORDER_ALLOW     /* All sessions may continue until `until_ms`. */
+    ORDER_ALLOW,    /* All sessions may continue until `until_ms`. */
+    /* All logins that began before `since_ms` are tracked. After that time, the proxy had a lease and its sessions had
+     * access. The watchdog may then publish its claims (claims.h). */
+    ORDER_CONFIRM
 };
 #define WATCHDOG_ID_SIZE 17
 struct order {
     enum order_kind kind;
     bool is_stopping; /* ALLOW: the proxy exits soon */
     int pid;          /* TRACK: the backend's PID */
-    void *session;    /* The caller's handle for the session, in all orders except ALLOW. */
+    void *session;    /* The caller's handle for the session, in all orders except ALLOW and CONFIRM. */
     union {
         char id[WATCHDOG_ID_SIZE]; /* TRACK: the session's random ID, which is the suffix of its application_name */
         int64_t until_ms;          /* ALLOW and DEADLINE: on the clock of clock_boot_ms */
+        int64_t since_ms;          /* CONFIRM: on the same clock */
     };
 };
 /* watchdog_order buffers an order, and watchdog_flush sends the buffer once per loop iteration. Neither blocks.

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/log_queue.h"
 #include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/proxy/claims.h"
 #include "client/enforce/db/proxy/leftovers.h"
 #include "client/enforce/db/proxy/pg_servers.h"
 #include "client/enforce/db/proxy/watchdog_wire.h"
@@ -47,6 +48,7 @@ struct backend {
     int pg_server;
     unsigned startup_settings; /* Pending actions, as INTENT_ flags. */
     bool prepared;             /* The backend has prepared at least one transaction. */
+    bool began_on_primary;
     bool is_lost_reported;
     bool in_table; /* The backend is also visible in this machine's process table. */
     char id[WATCHDOG_ID_SIZE];
@@ -64,9 +66,10 @@ struct state {
     size_t n_bytes; /* Bytes received in `orders`. */
     struct buf unsent_reports;
     int64_t allowed_until_ms, again_ms, report_ms, recheck_ms;
-    bool is_stopping;   /* the proxy exits soon */
-    bool searches;      /* A reconnection to a lost server is in progress. */
-    char standbys[160]; /* Standbys that are not configured. */
+    int64_t confirmed_ms, published_ms; /* The last ORDER_CONFIRM, and the end of the last publication of claims. */
+    bool is_stopping;                   /* the proxy exits soon */
+    bool searches;                      /* A reconnection to a lost server is in progress. */
+    char standbys[160];                 /* Standbys that are not configured. */
     int64_t standbys_ms;
     char last_status[LAPSE_ERROR_MESSAGE_SIZE];
 };
@@ -205,6 +208,7 @@ static void find_new_on(struct state *state, int pg_server)
                 backend->startup_settings &= ~(unsigned)INTENT_FIND;
                 backend->role = seen.role;
                 backend->pg_server = pg_server;
+                backend->began_on_primary = !pg_server_was_standby(&state->pg_servers.items[pg_server]);
                 memcpy(backend->since, seen.since, sizeof seen.since);
                 backend->in_table = proxy_database_is_local(state->database) && is_in_table(seen.pid);
                 state->pg_servers.items[pg_server].n++;
@@ -251,18 +255,35 @@ static bool may_be_others(const struct state *state, const struct backend *backe
     for (uint32_t i = 0; i < state->n; i++) {
         const struct backend *other = &state->backends[i];
         if (other->prepared && (other->startup_settings & (INTENT_CLEAN_UP | INTENT_DROP)) == 0 &&
-            other->pg_server == backend->pg_server && other->role == backend->role)
+            other->role == backend->role)
             return true;
     }
     return false;
 }
 
+static bool is_primary(struct pg_server *pg_server)
+{
+    char value[2];
+    struct lapse_error error;
+    return pg_server_query(pg_server, "select pg_is_in_recovery()", NULL, 0, value, sizeof value, &error) &&
+           value[0] == 'f';
+}
+
+/* Prepared transactions are replicated, and a standby does not list them. After a switchover they are therefore rolled
+ * back on the new primary. */
 static bool leaves_nothing(struct state *state, struct backend *backend)
 {
     const struct left_transactions transactions = {
         .role = backend->role, .since = backend->since, .may_be_others = may_be_others(state, backend)};
+    struct pg_server *own = server_of(state, backend), *current = &state->pg_servers.items[state->pg_servers.current];
     struct lapse_error error;
-    if (leftovers_roll_back(state->database, server_of(state, backend), &transactions, &error))
+    const bool is_demoted = (backend->began_on_primary || backend->prepared) && !is_primary(own);
+    const bool checks_current = (is_demoted || backend->prepared) && current != own &&
+                                pg_server_has_same_origin(own, current) && is_primary(current);
+    if (is_demoted && !checks_current)
+        (void)lapse_fail(&error, LAPSE_UNAVAILABLE, "no primary is reachable to check for its prepared transactions");
+    else if ((is_demoted || leftovers_roll_back(state->database, own, &transactions, &error)) &&
+             (!checks_current || leftovers_roll_back(state->database, current, &transactions, &error)))
         return true;
     report_lost(state, backend, error.message);
     return false;
@@ -311,12 +332,14 @@ static void handle_unreachable(struct state *state)
 {
     static const char replaced[] =
         "the session's server is unreachable, and the address now points to a different server";
-    bool elsewhere = state->pg_servers.items[state->pg_servers.current].connection != NULL;
+    const bool has_current = state->pg_servers.items[state->pg_servers.current].connection != NULL;
     for (uint32_t i = 0; i < state->n; i++) {
         struct backend *backend = &state->backends[i];
         const struct pg_server *pg_server = server_of(state, backend);
         if (pg_server == NULL || pg_server->connection != NULL)
             continue;
+        /* One of several configured servers can return at its own address, however long it has been down. */
+        const bool elsewhere = has_current && (pg_server->at[0] == '\0' || pg_server->is_replaced);
         if ((backend->startup_settings & INTENT_CLEAN_UP) != 0 && backend->in_table && !pg_server->prepares &&
             !is_in_table(backend->pid))
             drop_backend(state, backend, WATCHDOG_GONE, "");
@@ -373,6 +396,30 @@ static void cancel_statements(struct state *state)
     }
 }
 
+/* --- Claims ------------------------------------------------------------------------------------------------------- */
+
+/* Claims the backends that may continue. Call it after the search for new backends. */
+static void publish_claims(struct state *state)
+{
+    struct buf pids;
+    if (state->confirmed_ms < state->published_ms + CLAIMS_INTERVAL_MS)
+        return;
+    buf_init(&pids, 12 * (size_t)state->n + 4);
+    for (int at = 0; at < PG_SERVERS_MAX; at++) {
+        if (state->pg_servers.items[at].connection == NULL)
+            continue;
+        buf_clear(&pids);
+        for (const struct backend *backend = state->backends; backend != ARRAY_END(state->backends, state->n);
+             backend++)
+            if (backend->pg_server == at && (backend->startup_settings & (INTENT_TERMINATE | INTENT_CLEAN_UP)) == 0)
+                CHECK(lapse_is_ok(buf_printf(&pids, "%s%d", pids.len == 0 ? "" : ",", backend->pid)));
+        CHECK(lapse_is_ok(buf_append(&pids, "", 1)));
+        claims_publish(&state->pg_servers.items[at], (const char *)pids.data);
+    }
+    buf_free(&pids);
+    state->published_ms = clock_boot_ms();
+}
+
 /* --- Connecting --------------------------------------------------------------------------------------------------- */
 
 /* The setting `server` may list standbys too. Their replication addresses are unknown here, so only their number is
@@ -426,10 +473,13 @@ static unsigned apply_order(struct state *state, const struct order *order)
                                                 [ORDER_CANCEL] = INTENT_CANCEL,
                                                 [ORDER_PREPARED] = 0,
                                                 [ORDER_DEADLINE] = 0,
-                                                [ORDER_ALLOW] = 0};
+                                                [ORDER_ALLOW] = 0,
+                                                [ORDER_CONFIRM] = 0};
     struct backend *backend =
-        order->kind == ORDER_ALLOW || order->kind == ORDER_TRACK ? NULL : find_backend(state, order->session);
-    if (order->kind == ORDER_ALLOW) {
+        order->session == NULL || order->kind == ORDER_TRACK ? NULL : find_backend(state, order->session);
+    if (order->kind == ORDER_CONFIRM) {
+        state->confirmed_ms = order->since_ms;
+    } else if (order->kind == ORDER_ALLOW) {
         state->allowed_until_ms = order->until_ms;
         state->is_stopping = order->is_stopping;
     } else if (order->kind == ORDER_TRACK) {
@@ -547,6 +597,8 @@ _Noreturn void watchdog_run(int fd, const struct proxy_database *database, const
             cancel_statements(&state);
         remove_dropped(&state);
         flush_reports(&state);
+        if (proxy_is_there)
+            publish_claims(&state);
     }
     _exit(0);
 }
