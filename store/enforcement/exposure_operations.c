@@ -142,7 +142,7 @@ static lapse_result check_container_gone(struct apply *apply, const struct expos
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, EXPOSURE_NOT_CONFINED, exposure->id);
     if (points_is_registered(apply->store, points_find(&apply->store->points, &exposure->instance)))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the instance of exposure %" PRIu64 " is still registered; retry after its lease has expired",
+                          "the instance of exposure %" PRIu64 " is still registered; retry when it has ended",
                           exposure->id);
     return lapse_ok();
 }

@@ -233,12 +233,13 @@ static lapse_result check_not_registered(void *cli, const void *item, int64_t no
     if (point->absent_since_ms != 0 || strcmp(point->id, cli_text(cli, "point")) != 0)
         return lapse_ok();
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                      "nothing was attested, because an instance of %s is registered. Retry after its lease has "
-                      "expired. If a new container uses the same ID, pass the IDs of the old instance's exposures",
+                      "nothing was attested, because an instance of %s is registered. Retry when it has been "
+                      "disconnected for 60 s. If a new container uses the same ID, pass the IDs of the old "
+                      "instance's exposures",
                       point->id);
 }
 
-/* Fails while the point of --point is registered, because its exposure opens only when its lease has expired. Returns
+/* Fails while the point of --point is registered, because its exposure opens only when it is deregistered. Returns
  * an exit code, and has printed the error. */
 static int require_not_registered(struct cli *cli)
 {
