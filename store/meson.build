@@ -18,7 +18,7 @@ store_sources = [
   files(
     'changes/events.c', 'changes/objects.c'),
   files(
-    'tasks/task_requests.c', 'tasks/tasks.c'),
+    'tasks/earlier_denials.c', 'tasks/task_requests.c', 'tasks/tasks.c'),
   files(
     'enforcement/apply_points.c', 'enforcement/barrier_steps.c', 'enforcement/catalogs.c', 'enforcement/exposure_evidence.c',
     'enforcement/exposure_match.c', 'enforcement/exposure_operations.c', 'enforcement/exposures.c', 'enforcement/point_owners.c',

@@ -8,6 +8,7 @@
  * the parameters, and an eligibility is marked as used only after the grant exists. */
 #include "store/operations/apply_request.h"
 
+#include "proto/command/levels.h"
 #include "store/grants/transition.h"
 #include "store/identity/responsible.h"
 #include "store/lookup/cluster_lookup.h"
@@ -24,6 +25,7 @@
 #include "store/operations/waiting.h"
 #include "store/policy/eligibility.h"
 #include "store/policy/policy_decision.h"
+#include "store/tasks/earlier_denials.h"
 
 /* --- Requester and subject ---------------------------------------------------------------------------------------- */
 
@@ -244,9 +246,14 @@ static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uin
     return slot;
 }
 
-static void require_approval_if_stopped(const struct apply *apply, struct grant *terms)
+/* Requires manual approval if the same access was denied or revoked before. At feature level 1, only an enforcement
+ * point's request for a presenter is checked. */
+static void require_approval_if_stopped(const struct apply *apply, struct grant *terms, const struct task_request *task)
 {
-    if (apply->stopped_slot == 0 || !terms->automatic)
+    const bool is_stopped = apply->store->level < LEVEL_SECOND ? terms->automatic && apply->stopped_slot != 0
+                                                               : (terms->automatic || terms->self_approval) &&
+                                                                     earlier_denials_apply(apply, terms, task);
+    if (!is_stopped)
         return;
     terms->automatic = terms->self_approval = false;
     terms->needs_manual_approval = true;
@@ -278,7 +285,7 @@ lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t pa
     if (lapse_is_ok(result))
         result = task_request_decide(apply, terms, task);
     if (lapse_is_ok(result))
-        require_approval_if_stopped(apply, terms);
+        require_approval_if_stopped(apply, terms, task);
     if (lapse_is_ok(result))
         result = responsible_check(apply, terms);
     if (lapse_is_ok(result))

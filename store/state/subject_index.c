@@ -84,6 +84,8 @@ static uint64_t compute_key(const struct store *store, uint32_t slot, enum subje
         return is_live;
     case SUBJECT_PENDING:
         return record->state == GRANT_PENDING;
+    case SUBJECT_REVIEWED:
+        return is_reviewed(store, record);
     case SUBJECT_LIVE_OR_REVIEWED:
         return is_live || is_reviewed(store, record);
     case SUBJECT_ALL:
@@ -102,19 +104,20 @@ static bool is_key_selected(const struct subject_search *search, uint64_t key)
 
 static bool is_summary_selected(const struct subject_search *search, const struct summary *summary)
 {
-    return is_key_selected(search, search->criterion < TIME_CRITERIA ? u48_get(summary->times[search->criterion])
-                                                                     : summary->flags & 1u << search->criterion);
+    return is_key_selected(search, search->criterion < TIME_CRITERIA
+                                       ? u48_get(summary->times[search->criterion])
+                                       : summary->flags & 1u << (search->criterion - TIME_CRITERIA));
 }
 
 static struct summary summarize_grant(const struct store *store, uint32_t slot)
 {
     struct summary summary = {.flags = 0};
-    _Static_assert(SUBJECT_ALL < 8, "each criterion needs a bit in the flags");
+    _Static_assert(SUBJECT_ALL - TIME_CRITERIA < 8, "each criterion needs a bit in the flags");
     for (enum subject_criterion criterion = 0; criterion <= SUBJECT_ALL; criterion++)
         if (criterion < TIME_CRITERIA)
             summary.times[criterion] = u48_of(compute_key(store, slot, criterion));
         else
-            summary.flags |= (uint8_t)(compute_key(store, slot, criterion) << criterion);
+            summary.flags |= (uint8_t)(compute_key(store, slot, criterion) << (criterion - TIME_CRITERIA));
     return summary;
 }
 

@@ -17,7 +17,7 @@ enum subject_criterion {
     SUBJECT_DUE_BY,          /* Live, and either derived or with a deadline or timeout at or before `time_ms`. */
     SUBJECT_LIVE,
     SUBJECT_PENDING,
-    /* Live, or approved by an approver, or denied or revoked by a principal other than the subject. */
+    SUBJECT_REVIEWED, /* Approved by an approver, or denied or revoked by a principal other than the subject. */
     SUBJECT_LIVE_OR_REVIEWED,
     SUBJECT_ALL,
 };

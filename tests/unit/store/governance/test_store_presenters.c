@@ -1,6 +1,7 @@
 /* Tests requests that an enforcement point makes for a subject that it has identified, access previews, and
  * long-running uses. */
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "tests/unit/store/governance/admin_roles_fixture.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
@@ -240,6 +241,150 @@ Test(presenters, revoked_access_needs_an_approver_to_be_granted_again)
     fixture_must(store, fixture_about(COMMAND_COMPLETE, 4, AGENT), T0);
     fixture_must(store, request_through(GATEWAY, 5, AGENT, "mcp/files/read"), T0);
     expect_eq(fixture_state(store, 5), GRANT_ACTIVE);
+    store_free(store);
+}
+
+static struct store *at_second_level(struct store *store)
+{
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    raise.set_feature_level.feature_level = LEVEL_SECOND;
+    fixture_must(store, raise, T0);
+    return store;
+}
+
+/* Applies a request, and returns true if it needs an approver because of an earlier denial or revocation. */
+static bool is_stopped(struct store *store, struct command command, int64_t time_ms)
+{
+    const struct grant grant = task_got(store, command, time_ms);
+    const bool is_pending = grant.state == GRANT_PENDING && !grant.self_approval;
+    expect(is_pending || grant.state == GRANT_ACTIVE);
+    return is_pending && slice_equal(grant.manual_approval_reason, S("the same access was denied or revoked before"));
+}
+
+static struct command in_task(uint64_t task, struct command command)
+{
+    command.request.terms.task_id = fixture_id(task);
+    return command;
+}
+
+static struct command revoke_resource(const char *resource)
+{
+    return (struct command){.type = COMMAND_REVOKE_MATCHING,
+                            .principal = S("user:ops"),
+                            .revoke_matching = {.filter.resource = S(resource), .reason = S("incident")}};
+}
+
+Test(presenters, a_direct_request_undoes_a_revocation_only_at_feature_level_1)
+{
+    for (int is_second = 0; is_second < 2; is_second++) {
+        struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
+        if (is_second)
+            at_second_level(store);
+        fixture_must(store, task_ask(1, AGENT, NULL, "mcp/db/read"), T0);
+        fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+        store = tasks_restored(store);
+        expect_eq(is_stopped(store, task_ask(2, AGENT, NULL, "mcp/db/read"), T0), is_second);
+        store_free(store);
+    }
+}
+
+Test(presenters, an_ai_agent_regains_revoked_access_by_no_route_until_an_approver_agrees)
+{
+    /* A person's AI agent acts under that person's name. */
+    for (int is_person = 0; is_person < 2; is_person++) {
+        const char *agent = is_person ? "user:req1" : AGENT;
+        struct store *store = at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS}, false));
+        struct command extension = {
+            .type = COMMAND_REQUEST,
+            .principal = S(agent),
+            .request = {.grant = fixture_id(5), .terms = {.extends = fixture_id(2), .justification = S("longer")}}};
+        struct command derived = task_ask(6, agent, HELPER, "mcp/db/read");
+        derived.request.terms.parent = fixture_id(2);
+        fixture_must(store, task_ask(1, agent, NULL, "mcp/db/read"), T0);
+        fixture_must(store, task_ask(2, agent, NULL, "mcp/db/read"), T0);
+        fixture_must(store, task_ask(20, agent, NULL, "db/a"), T0);
+        fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+        fixture_must(store, fixture_about(COMMAND_REVOKE, 20, "user:ops"), T0);
+        expect(is_stopped(store, task_ask(3, agent, NULL, "mcp/db/read"), T0));
+        expect(is_stopped(store, task_ask(4, agent, HELPER, "mcp/db/read"), T0));
+        expect(is_stopped(store, extension, T0));
+        expect(is_stopped(store, derived, T0));
+        expect(is_stopped(store, task_ask(7, HELPER, agent, "mcp/db/read"), T0));
+
+        expect(!is_stopped(store, task_ask(8, agent, NULL, "mcp/db/wipe"), T0));
+        expect(!is_stopped(store, task_ask(9, HELPER2, NULL, "mcp/db/read"), T0));
+        expect(!is_stopped(store, task_ask(21, agent, NULL, "db/a"), T0), "the rule is only for MCP and tasks");
+        fixture_must(store, fixture_about(COMMAND_APPROVE, 3, "user:app1"), T0);
+        expect(!is_stopped(store, task_ask(10, agent, NULL, "mcp/db/read"), T0));
+        store_free(store);
+    }
+}
+
+Test(presenters, an_ai_agent_cannot_approve_revoked_access_itself)
+{
+    struct store *store =
+        at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS, .pause_ms = 1000}, false));
+    fixture_must(store, give_roles(AGENT, ROLE_REQUESTER | ROLE_APPROVER), T0);
+    fixture_must(store, task_ask(1, AGENT, NULL, "mcp/db/ask"), T0);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 1, AGENT), T0);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    tasks_advance(store, T0 + 2000);
+    fixture_must(store, task_ask(2, AGENT, NULL, "mcp/db/ask"), T0 + 2000);
+    expect_eq(fixture_apply(store, fixture_about(COMMAND_APPROVE, 2, AGENT), T0 + 2000).error.code,
+              LAPSE_PERMISSION_DENIED);
+    store_free(store);
+}
+
+Test(presenters, a_bulk_revocation_persists_in_a_task_and_in_the_next_one)
+{
+    struct store *store =
+        at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS, .helpers = 1, .pause_ms = 1000}, false));
+    fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/a"), T0);
+    fixture_must(store, task_ask(2, AGENT, NULL, "db/a"), T0);
+    fixture_must(store, task_ask(3, AGENT, HELPER, "db/b"), T0);
+    fixture_must(store, revoke_resource("db/a"), T0);
+    expect(is_stopped(store, task_ask(4, AGENT, NULL, "db/a"), T0));
+    expect(is_stopped(store, task_ask(5, HELPER, NULL, "db/a"), T0));
+    fixture_must(store, fixture_about(COMMAND_COMPLETE, 1, AGENT), T0);
+    tasks_advance(store, T0 + 2000);
+    expect(!is_stopped(store, task_ask(6, AGENT, NULL, "mcp/work/a"), T0 + 2000));
+    expect(is_stopped(store, task_ask(7, AGENT, NULL, "db/a"), T0 + 2000));
+    expect(!is_stopped(store, task_ask(8, AGENT, HELPER, "db/b"), T0 + 2000), "its task was completed");
+    store_free(store);
+}
+
+Test(presenters, only_a_person_or_an_approver_restarts_a_revoked_task_and_other_tasks_continue)
+{
+    struct store *store =
+        at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS, .pause_ms = 1000}, false));
+    fixture_must(store, task_ask(1, "user:req1", AGENT, "mcp/work/a"), T0);
+    fixture_must(store, task_ask(2, "user:req2", AGENT, "mcp/work/b"), T0);
+    fixture_must(store, in_task(1, task_ask(3, AGENT, NULL, "mcp/db/read")), T0);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    expect(!is_stopped(store, in_task(2, task_ask(4, AGENT, NULL, "mcp/db/read")), T0));
+    fixture_must(store, fixture_about(COMMAND_COMPLETE, 2, "user:req2"), T0);
+    tasks_advance(store, T0 + 2000);
+
+    expect(!is_stopped(store, task_ask(5, "user:req1", AGENT, "mcp/work/a"), T0 + 2000));
+    expect(!is_stopped(store, task_ask(6, AGENT, NULL, "mcp/db/read"), T0 + 2000));
+    fixture_must(store, fixture_about(COMMAND_COMPLETE, 5, "user:req1"), T0 + 2000);
+    tasks_advance(store, T0 + 4000);
+
+    expect(is_stopped(store, task_ask(7, AGENT, NULL, "mcp/work/a"), T0 + 4000), "although the pause is over");
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 7, "user:app1"), T0 + 4000);
+    expect(!is_stopped(store, task_ask(8, AGENT, NULL, "mcp/db/read"), T0 + 4000));
+    store_free(store);
+}
+
+Test(presenters, a_revocation_persists_before_its_bulk_revocation_has_reached_the_grant)
+{
+    struct store *store = at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS}, false));
+    for (uint64_t number = 10; number < 10 + 2 * LIMIT_ADVANCE_BATCH; number++)
+        fixture_must(store, task_ask(number, HELPER, NULL, "mcp/db/read"), T0);
+    fixture_must(store, task_ask(1, AGENT, NULL, "mcp/db/read"), T0);
+    fixture_must(store, revoke_resource("mcp/db/read"), T0);
+    expect_eq(store_record(store, slot_find(store, fixture_id(1)))->state, GRANT_ACTIVE);
+    expect(is_stopped(store, task_ask(2, AGENT, NULL, "mcp/db/read"), T0));
     store_free(store);
 }
 

@@ -1,0 +1,12 @@
+/* Keeps an AI agent from regaining, without an approver, access that another principal has denied or revoked. See
+ * docs/design/ai-agents.md#denials-and-revocations-persist. */
+#ifndef LAPSE_STORE_TASKS_EARLIER_DENIALS_H
+#define LAPSE_STORE_TASKS_EARLIER_DENIALS_H
+
+#include "store/tasks/task_requests.h"
+
+/* Returns true if the request needs manual approval because of an earlier denial or revocation. Call it after
+ * task_request_decide(). It examines at most LIMIT_POLICY_GRANT_SCAN grants, and returns true if there are more. */
+bool earlier_denials_apply(const struct apply *apply, const struct grant *terms, const struct task_request *request);
+
+#endif
