@@ -16,13 +16,15 @@ int main(int argc, char **argv)
     static char version[] = "version";
     struct lapse_error error;
     crash_install_handler("lapse", lapse_version());
-    init_run_as_pid_one();
     signal(SIGPIPE, SIG_IGN);
     /* Freeing the tables of OpenSSL at exit would only delay the exit. */
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
     if (argc == 2 && strcmp(argv[1], "--version") == 0)
         argv[1] = version;
     lapse_result result = cli_parse(&cli, argc, argv, &error);
+    /* A command's own executable runs its own init, because init_keep_file_open does not work across an exec. */
+    if (lapse_is_ok(result) && cli.command != NULL && cli.command->run != NULL)
+        init_run_as_pid_one();
     cli.out = stdout;
     if (!lapse_is_ok(result))
         return cli_usage_error(&cli, "%s", error.message);

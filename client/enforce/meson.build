@@ -67,12 +67,12 @@ proxy_dep = declare_dependency(link_with: proxy_lib, dependencies: proxy_deps)
 mcp_deps = [enforce_common_dep, client_dep, http_client_dep, http_parser_dep, jansson_dep, program_dep]
 mcp_lib = static_library('lapse-mcp',
   files('mcp/access.c', 'mcp/access_agents.c', 'mcp/access_cluster.c', 'mcp/access_list.c', 'mcp/access_renewal.c',
-    'mcp/mapping.c'),
+    'mcp/access_retained.c', 'mcp/mapping.c'),
   files('mcp/call.c', 'mcp/config.c', 'mcp/core.c', 'mcp/from_server.c', 'mcp/gateway.c', 'mcp/json_exact.c', 'mcp/message.c',
-    'mcp/offered.c'),
+    'mcp/offered.c', 'mcp/retained.c'),
   files('mcp/advisory.c', 'mcp/lines.c', 'mcp/server_keeper.c', 'mcp/server_records.c', 'mcp/server_user.c',
     'mcp/stdio_front.c', 'mcp/stdio_server.c'),
-  files('mcp/http_connection.c', 'mcp/http_front.c', 'mcp/http_server.c', 'mcp/http_text.c'),
+  files('mcp/http_connection.c', 'mcp/http_front.c', 'mcp/http_server.c', 'mcp/http_text.c', 'mcp/call_record.c'),
   implicit_include_directories: false, dependencies: mcp_deps)
 mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps)
 

@@ -27,7 +27,7 @@ test('scim', python, args: [files('scim/test_scim.py'), '-v'], suite: 'e2e', tim
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 test('scim beside another server', find_program('scim/run_peer.sh'), suite: ['e2e', 'once'], timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-foreach name : ['gateway', 'access', 'calls', 'tasks', 'helpers', 'everyday', 'guide']
+foreach name : ['gateway', 'access', 'calls', 'tasks', 'helpers', 'everyday', 'jobs', 'guide']
   test('mcp ' + name, python, args: [files('mcp/test_@0@.py'.format(name)), '-v'], suite: name == 'guide' ? ['e2e', 'once'] : 'e2e', timeout: 1800,
     env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 endforeach

@@ -31,9 +31,21 @@ void point_location_on(const struct point_host *host, const char *detail, char n
  * written. */
 lapse_result point_location(const char *directory, const char *detail, char name[POINT_LOCATION_SIZE],
                             struct lapse_error *error) LAPSE_MUST_USE;
+/* Like point_location, for a scan that verifies earlier work from the files in `directory` alone. The name is stored in
+ * the directory. A later process gets the stored name if it uses the same directory, and not a copy, either under the
+ * same running kernel or with the same host name and machine ID. A container that is recreated under another host name
+ * thus keeps its location. */
+lapse_result point_directory_location(const char *directory, const char *detail, char name[POINT_LOCATION_SIZE],
+                                      struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns true if `name`, a result of point_directory_location, is still the directory's location. */
+bool point_directory_has_location(const char *directory, const char *name);
 /* Changes the location that later processes derive from `directory`, so that their scans do not count for this process.
  * Call it before admitting a session that no scan can find. Returns false, with errno set, on failure. */
 bool point_location_discard(const char *directory) LAPSE_MUST_USE;
+#define POINT_MACHINE_ID_SIZE 64
+/* Writes an ID that identifies this machine across reboots. Writes "" if there is none, and in a container, whose
+ * machine ID may be a part of its image. */
+void point_machine_id(char id[POINT_MACHINE_ID_SIZE]);
 /* Returns a number that identifies one of this process's namespaces ("net", "pid", "cgroup"), or 0 if /proc does not
  * show it. The kernel reuses a number only after the namespace has been destroyed with all of its processes and
  * sockets. */

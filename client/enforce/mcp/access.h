@@ -119,6 +119,27 @@ void mcp_ask_report_failure(struct mcp_ask *ask, const char *why);
 /* Closes all sessions. `advisory` is as in lapse_guard_session_result. */
 void mcp_ask_close_sessions(struct mcp_ask *ask, enum lapse_tool_call_outcome outcome, const char *advisory);
 
+/* The guard sessions of the calls that one server process has completed. They stay open while the process runs, because
+ * a tool may have left a background job. A zeroed struct is empty. */
+struct mcp_retained {
+    struct mcp_ask *asks; /* mcp_ask_may_pass and mcp_ask_set_running accept this list. */
+    uint32_t n;
+};
+/* Records the outcome of a permitted call, and moves its sessions to `retained`. This replaces mcp_ask_close_sessions
+ * and mcp_ask_free. A session is closed instead if a retained session loses access whenever it would. */
+void mcp_retained_add(struct mcp_retained *retained, struct mcp_ask *ask, enum lapse_tool_call_outcome outcome,
+                      const char *advisory);
+struct mcp_retained_status {
+    bool has_expired; /* A session's grant has expired, is used up, or was completed. */
+    bool has_revoked; /* A session has lost access for any other reason, such as a revocation or a lock. */
+    int64_t left_ms;  /* Time until the next session loses access; INT64_MAX if none has access. */
+};
+struct mcp_retained_status mcp_retained_get_status(const struct mcp_retained *retained);
+/* Reports the sessions that have lost access as exposures, until mcp_retained_close. */
+void mcp_retained_expose(struct mcp_retained *retained, const char *why);
+/* Closes all sessions. `failure` is NULL if all processes of the server are dead (see lapse_guard_session_result). */
+void mcp_retained_close(struct mcp_retained *retained, const char *failure);
+
 /* Decides whether the AI agent has or may request any grant on this server. A permit holds no sessions. */
 struct mcp_ask *mcp_access_admit(struct mcp_access *access, const struct mcp_agent *agent, mcp_answer_cb callback,
                                  void *arg);

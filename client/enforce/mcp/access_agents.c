@@ -7,7 +7,7 @@
 #include "client/enforce/mcp/limits.h"
 #include "proto/grant/hash.h"
 
-static bool is_same_agent(const struct mcp_agent *a, const struct mcp_agent *b)
+bool mcp_agent_is_same(const struct mcp_agent *a, const struct mcp_agent *b)
 {
     return strcmp(a->subject, b->subject) == 0 && a->has_token == b->has_token &&
            a->has_certificate == b->has_certificate && a->login_signer == b->login_signer &&
@@ -20,7 +20,7 @@ struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct m
     const uint8_t *shown = agent->has_token ? agent->token_sha256 : agent->key_sha256;
     const size_t bucket = hash_chain(0, shown, sizeof agent->key_sha256) % MCP_AGENT_BUCKETS;
     struct mcp_agent_state *known = LIST_FIRST(&access->agents[bucket]);
-    while (known != NULL && !is_same_agent(&known->who, agent))
+    while (known != NULL && !mcp_agent_is_same(&known->who, agent))
         known = LIST_NEXT(known, in_bucket);
     if (known == NULL) {
         known = mem_calloc(1, sizeof *known);

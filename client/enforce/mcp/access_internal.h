@@ -5,6 +5,7 @@
  *   access_cluster.c  requests to the cluster, on workers, and the messages for a model
  *   access_list.c     filtering of lists
  *   access_renewal.c  extension of the grants of running calls
+ *   access_retained.c sessions that outlive their calls
  *
  * A worker has exclusive use of its ask. `is_freed` is the only member that it reads while the loop may write it. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_ACCESS_INTERNAL_H
@@ -117,6 +118,7 @@ struct mcp_ask {
     struct lapse_error refusal; /* Why the cluster refused a use of `refused_use_grant`, or an extension. */
     struct mcp_uses *uses;
     bool is_last_use;
+    bool is_exposed; /* mcp_retained_expose has reported the ask's sessions. */
     char reported_denials[MCP_AGENT_REPORTED_DENIALS]
                          [GRANT_ID_TEXT_SIZE]; /* The worker's copy of the AI agent's reported denials. */
     struct mcp_answer answer;                  /* `verdict` is NULL until there is an answer. */
@@ -172,6 +174,8 @@ struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char 
 
 struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct mcp_agent *agent);
 void mcp_agent_release(struct mcp_access *access, struct mcp_agent_state *known);
+/* Returns true if both have the same subject and credentials. */
+bool mcp_agent_is_same(const struct mcp_agent *a, const struct mcp_agent *b);
 void mcp_agents_free(struct mcp_access *access);
 /* Returns a cached grant for the target, or NULL. Clear its ID to evict it. */
 struct mcp_known_grant *mcp_agent_grant(struct mcp_agent_state *known, const struct mcp_target *target);

@@ -108,7 +108,10 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
     mcp_call_release(call);
     if (call->has_permit) {
         const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
-        mcp_ask_close_sessions(call->ask, verdict, advisory);
+        if (call->has_run)
+            mcp_call_retain(call, verdict, advisory);
+        else
+            mcp_ask_close_sessions(call->ask, verdict, advisory);
         session->may_have_stale_call |= call->access_ended && verdict == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
         session->core->verdicts[verdict]++;
     } else if (call->request.treatment == MCP_GUARDED) {
@@ -125,6 +128,8 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
     json_decref(call->arguments);
     json_decref(call->list);
     free(call);
+    mcp_session_check_retained(session);
+    call_record_clear_if_idle(session->core->options.call_record, session->core->options.point->guard);
 }
 
 void mcp_call_cancel(struct mcp_call *call, bool enforce)
@@ -194,6 +199,9 @@ static void on_answer(void *arg, const struct mcp_answer *answer)
         mcp_lookup_start(call);
     else if (!call->has_permit)
         refuse_call(call, answer->text);
+    else if (!call_record_mark(call->session->core->options.call_record))
+        refuse_call(call,
+                    "The call was not made, because the gateway cannot write to its state directory. Tell your user.");
     else if (mcp_ask_may_pass(call->ask))
         send_request(call);
     /* If the call has already lost access, the guard's termination callback is pending and will supply the reason. */

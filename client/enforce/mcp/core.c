@@ -97,10 +97,11 @@ void mcp_session_close(struct mcp_session *session)
     async_notify_send(&core->notify);
 }
 
-/* Frees a closed session once it has no calls left. */
+/* Frees a closed session once it has no calls left, and the server that ran its calls has exited. */
 static void session_reap(struct mcp_session *session)
 {
-    if (!TAILQ_EMPTY(&session->calls))
+    mcp_session_check_retained(session);
+    if (!TAILQ_EMPTY(&session->calls) || session->retained.n > 0)
         return;
     if (session->linked)
         session->core->options.server_ops->close(session->link);
@@ -145,16 +146,20 @@ void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *
 static void process_terminations(struct mcp_core *core)
 {
     struct ending_queue endings = STAILQ_HEAD_INITIALIZER(endings);
+    bool has_finished_call = false;
     CHECK(pthread_mutex_lock(&core->lock) == 0);
     STAILQ_CONCAT(&endings, &core->endings);
     CHECK(pthread_mutex_unlock(&core->lock) == 0);
     for (struct ending *news = STAILQ_FIRST(&endings), *next; news != NULL; news = next) {
         struct mcp_call *call = mcp_core_find_call(core, news->serial);
+        has_finished_call |= call == NULL;
         if (call != NULL)
             mcp_call_end_access(call, news->text);
         next = STAILQ_NEXT(news, entry);
         free(news);
     }
+    if (has_finished_call)
+        mcp_core_check_retained(core);
 }
 
 static void on_notify(struct async_notify *notify)
@@ -189,7 +194,7 @@ static void check_call(struct mcp_call *call)
 {
     struct lapse_error error;
     bool overdue = clock_boot_ms() - call->since_ms > LIMIT_MCP_CANCELLED_MS;
-    bool is_kept = call->has_permit && call->session->core->options.server_ops->kills;
+    bool is_kept = call->has_permit && call->session->core->options.server_ops->kill != NULL;
     if (call->lookup_for != 0 && clock_boot_ms() - call->since_ms > LIMIT_MCP_LOOKUP_MS) {
         mcp_lookup_continue(call, NULL);
         mcp_call_cancel(call, false);
@@ -206,6 +211,8 @@ static void check_call(struct mcp_call *call)
 void mcp_core_tick(struct mcp_core *core)
 {
     each_call(core, check_call);
+    mcp_core_check_retained(core);
+    call_record_clear_if_idle(core->options.call_record, core->options.point->guard);
 }
 
 static void stop_for_shutdown(struct mcp_call *call)

@@ -15,6 +15,7 @@
 #define LAPSE_CLIENT_ENFORCE_MCP_CORE_H
 
 #include "client/enforce/mcp/access.h"
+#include "client/enforce/mcp/call_record.h"
 #include "client/enforce/mcp/message.h"
 #include "client/enforce/common/point.h"
 
@@ -81,9 +82,12 @@ struct mcp_server_ops {
     /* Sets whether the AI agent listens for messages that belong to no call. NULL if the server sends these messages in
      * any case. */
     void (*listen)(void *link, bool listens);
-    /* The back end can reliably terminate a call. The core therefore keeps tracking a cancelled call, and has it
-     * terminated if it loses access. */
-    bool kills;
+    /* Starts to terminate all processes of the link's server, unless it has none. mcp_server_exited follows from the
+     * loop. `why` is static. The core may call it from within any mcp_server_ function.
+     *
+     * NULL if the back end cannot terminate its server. Otherwise the core keeps tracking cancelled and completed
+     * calls, and has the server terminated if they lose access. */
+    void (*kill)(void *link, const char *why);
     /* A session's first request starts a server process. The core therefore sends that request only if the AI agent has
      * or may request a grant on this server. */
     bool starts_processes;
@@ -105,6 +109,8 @@ void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcom
 /* Reports that the back end has failed to terminate the call and keeps trying. The AI agent gets an error, and the call
  * is an exposure until mcp_server_stopped or its result. May be called repeatedly. */
 void mcp_server_stalled(struct mcp_call *call, const char *why);
+/* Reports that the session's server process has exited. Call it before mcp_server_stopped for the process's calls. */
+void mcp_server_exited(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *why);
 /* Calls mcp_server_stopped for every call of a session whose process has exited, or that the server has discarded. */
 void mcp_server_gone(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *why);
 
@@ -124,6 +130,9 @@ enum mcp_presence {
     MCP_DISCONNECTED /* The client has closed its stream, and has sent no request since. */
 };
 enum mcp_presence mcp_session_presence(const struct mcp_session *session);
+/* Returns the time until the next completed call of the session's server process loses access, or -1 if the process
+ * has completed no call that needs a grant. */
+int64_t mcp_session_retained_ms(const struct mcp_session *session);
 /* Returns the subject of the session's AI agent. */
 const char *mcp_session_subject(const struct mcp_session *session);
 /* Returns the protocol version that `initialize` negotiated, as a static string, or NULL. */
@@ -143,6 +152,7 @@ struct mcp_core_options {
     void *server;
     /* Points to a string that explains how any AI agent can currently bypass the gateway, or to NULL. */
     const char *const *advisory;
+    struct call_record *call_record; /* Is marked before a call that needs a grant is sent. */
     uint32_t calls_per_agent, sessions_per_agent;
 };
 struct mcp_core *mcp_core_new(const struct mcp_core_options *options);

@@ -1,6 +1,6 @@
 /* Declarations shared by the files of the core. core.c handles sessions, limits and the guard's terminations. call.c
  * handles the AI agent's side of a call, and from_server.c handles the server's messages. offered.c looks up names in
- * the server's lists. */
+ * the server's lists, and retained.c ties a server process to the grants of its completed calls. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_CORE_INTERNAL_H
 #define LAPSE_CLIENT_ENFORCE_MCP_CORE_INTERNAL_H
 
@@ -43,6 +43,7 @@ struct mcp_call {
     bool awaited;      /* The front end is waiting for the call's response. */
     bool sent;         /* The call was passed to the back end, which still tracks it. */
     bool access_ended; /* The call has lost access, so a revocation may be waiting for its outcome. */
+    bool has_run;      /* The current server process has responded to the call, and may have left a background job. */
     struct mcp_ask *ask;
     bool has_permit; /* `ask` holds guard sessions. False if the call needs no grant or is not permitted yet. */
     /* If the gateway has sent this request to look up a name (offered.c): the serial of the call that waits for the
@@ -86,6 +87,9 @@ struct mcp_session {
     bool may_have_stale_call;
     const char *version;
     TAILQ_HEAD(, mcp_call) calls; /* the newest first */
+    struct mcp_retained retained;
+    LIST_ENTRY(mcp_session) in_retaining; /* Linked while `retained` is not empty. */
+    int64_t retained_at_ms;               /* When the last call was added to `retained`. */
     struct question *questions;
     uint32_t n_questions, questions_capacity;
 };
@@ -96,6 +100,7 @@ struct ending;
 struct mcp_core {
     struct mcp_core_options options;
     TAILQ_HEAD(, mcp_session) open, closed;
+    LIST_HEAD(, mcp_session) retaining;
     LIST_HEAD(, share) shares;
     LIST_HEAD(, mcp_call) buckets[CALL_BUCKETS]; /* by serial */
     uintptr_t serial;
@@ -136,6 +141,15 @@ void mcp_call_end_access(struct mcp_call *call, const char *text);
 void mcp_call_cancel(struct mcp_call *call, bool enforce);
 /* Reports the call's outcome to the guard, and frees the call. */
 void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict);
+
+/* ---- retained.c */
+
+/* Moves the guard sessions of a call that has finished to its session. See mcp_retained_add. */
+void mcp_call_retain(struct mcp_call *call, enum lapse_tool_call_outcome outcome, const char *advisory);
+/* Terminates the session's server if a completed call has lost access, or if the session is closed. */
+void mcp_session_check_retained(struct mcp_session *session);
+/* Calls mcp_session_check_retained for all sessions. */
+void mcp_core_check_retained(struct mcp_core *core);
 
 /* ---- offered.c */
 

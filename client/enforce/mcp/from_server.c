@@ -34,6 +34,14 @@ static void restore_subscription(const struct mcp_call *call, json_t *holder)
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
 
+static void fail_unanswered(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *why)
+{
+    char text[600];
+    (void)snprintf(text, sizeof text, "The gateway received no result from the MCP server: %.400s. %s", why,
+                   stop_outcome == MCP_STOP_UNSENT ? "The call was not made." : "The call may have had an effect.");
+    mcp_call_fail(call, text);
+}
+
 static void on_listed(void *arg)
 {
     struct mcp_call *call = arg;
@@ -59,9 +67,13 @@ static void handle_response(struct mcp_call *call, json_t *answer)
 {
     struct mcp_core *core = call->session->core;
     json_t *result = json_object_get(answer, "result"), *type = json_object_get(result, "resultType");
+    /* A completion only suggests values for an argument, and runs no tool. */
+    call->has_run = call->has_permit && core->options.server_ops->kill != NULL &&
+                    strcmp(call->request.method, "completion/complete") != 0;
     if (string_equals(type, "task") || json_is_object(json_object_get(result, "task"))) {
-        mcp_server_stopped(call, MCP_STOP_UNKNOWN,
-                           "the server converted the call into an asynchronous task, which the gateway cannot track");
+        fail_unanswered(call, MCP_STOP_UNKNOWN,
+                        "the server converted the call into an asynchronous task, which the gateway cannot track");
+        mcp_call_finish(call, call->has_run ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
         return;
     }
     if (!mcp_call_may_pass(call)) {
@@ -230,14 +242,6 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
 }
 
 /* --- Calls without a response ------------------------------------------------------------------------------------- */
-
-static void fail_unanswered(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *why)
-{
-    char text[600];
-    (void)snprintf(text, sizeof text, "The gateway received no result from the MCP server: %.400s. %s", why,
-                   stop_outcome == MCP_STOP_UNSENT ? "The call was not made." : "The call may have had an effect.");
-    mcp_call_fail(call, text);
-}
 
 void mcp_server_stalled(struct mcp_call *call, const char *why)
 {

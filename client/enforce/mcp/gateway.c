@@ -47,11 +47,13 @@ struct gateway {
     struct stdio_server *stdio_server;
     struct http_front *http_front;
     struct stdio_front *stdio_front;
-    struct mcp_agent agent;        /* The AI agent on standard input. */
-    struct advisory_probe *probe;  /* Set for a server with a URL. */
-    const char *advisory;          /* The result of `probe`: how an AI agent can bypass the gateway, or NULL. */
-    struct server_records records; /* Records of the servers that the gateway starts. */
-    struct server_user user;       /* The operating system user of the servers that the gateway starts. */
+    struct mcp_agent agent;         /* The AI agent on standard input. */
+    struct advisory_probe *probe;   /* Set for a server with a URL. */
+    const char *advisory;           /* The result of `probe`: how an AI agent can bypass the gateway, or NULL. */
+    struct server_records records;  /* Records of the servers that the gateway starts. */
+    struct call_record call_record; /* Used for a server with a URL. */
+    char location[POINT_LOCATION_SIZE];
+    struct server_user user; /* The operating system user of the servers that the gateway starts. */
     _Atomic(bool) is_scan_requested;
     uint32_t scan_attempts;
     enum { SERVING, DRAINING, STOPPING } phase;
@@ -130,8 +132,14 @@ static void on_stop(struct point *point, int signal)
 
 static void continue_scan(struct gateway *gateway)
 {
-    if (!gateway->is_scan_requested ||
-        !server_records_scan(&gateway->records, ++gateway->scan_attempts == SCAN_WARNING_ATTEMPT))
+    const char *directory = gateway->config->point.state_directory;
+    if (!gateway->is_scan_requested)
+        return;
+    const bool is_verbose = ++gateway->scan_attempts == SCAN_WARNING_ATTEMPT;
+    const bool is_verified = gateway->source->command == NULL ? call_records_scan(&gateway->call_record, is_verbose)
+                                                              : server_records_scan(&gateway->records, is_verbose);
+    /* Another gateway may have discarded the location, and then removed records that it could not verify. */
+    if (!is_verified || !point_directory_has_location(directory, gateway->location))
         return;
     gateway->is_scan_requested = false;
     gateway->scan_attempts = 0;
@@ -213,16 +221,16 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
         result = stdio_front_agent(gateway->config, &gateway->agent, error);
     if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
         result = reserve_instance_number(&gateway->config->point, error);
-    /* A later gateway can scan only for server processes that have a record in the state directory. It cannot find
-     * calls on a server with a URL. */
-    const char *directory = has_url ? "" : gateway->config->point.state_directory;
+    /* A later gateway can scan only the records in the state directory. */
+    const char *directory = gateway->config->point.state_directory;
     const bool can_scan = directory[0] != '\0';
-    char location[POINT_LOCATION_SIZE] = "";
-    server_records_init(&gateway->records, directory);
+    if (can_scan && has_url && lapse_is_ok(result))
+        result = call_record_open(&gateway->call_record, directory, error);
     if (can_scan && lapse_is_ok(result))
-        result = point_location(directory, "mcp", location, error);
+        result = point_directory_location(directory, has_url ? "mcp-url" : "mcp", gateway->location, error);
     if (!lapse_is_ok(result))
         return result;
+    server_records_init(&gateway->records, has_url ? "" : directory);
     const char *advisory = has_url ? advisory_of_settings(gateway->config) : gateway->agent.advisory;
     if (advisory != NULL)
         log_warn("AI agents can bypass this gateway", LOG_STR("reason", advisory));
@@ -238,7 +246,7 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
         .guard = {.scope = (const char *const[]){below},
                   .n_scope = 1,
                   .termination = has_url ? LAPSE_TERMINATION_CANCEL_ONLY : LAPSE_TERMINATION_WHILE_RUNNING,
-                  .locations = &(struct lapse_guard_location){below, location},
+                  .locations = &(struct lapse_guard_location){below, gateway->location},
                   .n_locations = can_scan,
                   .max_work_ms = has_url ? LIMIT_MCP_URL_WORK_MS : 0,
                   .advisory = advisory,
@@ -273,6 +281,7 @@ static lapse_result serve_agents(struct gateway *gateway, struct lapse_error *er
                                    .server_ops = has_url ? &http_server_ops : &stdio_server_ops,
                                    .server = has_url ? (void *)gateway->http_server : gateway->stdio_server,
                                    .advisory = &gateway->advisory,
+                                   .call_record = &gateway->call_record,
                                    .calls_per_agent = config->calls_max,
                                    .sessions_per_agent = config->sessions_max});
     if (config->listen[0] != '\0') {
@@ -307,12 +316,14 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
     (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
     lapse_result result = start_point(&gateway, accept_new_history, error);
     if (!lapse_is_ok(result)) {
+        call_record_close(&gateway.call_record);
         server_user_free(&gateway.user);
         return result;
     }
     result = serve_agents(&gateway, error);
     mcp_access_close(gateway.access);
     point_end(&gateway.point);
+    call_record_close(&gateway.call_record);
     http_server_free(gateway.http_server);
     advisory_probe_free(gateway.probe);
     mcp_core_free(gateway.core);

@@ -57,6 +57,11 @@
 /* Maximum number of MCP servers that one gateway starts, and of gateways on standard input that share one point.id.
  * Each server or gateway consists of several processes. */
 #define LIMIT_MCP_SERVERS 256u
+/* Number of combinations of grant and resource for which one server process can have completed calls. Above it, the
+ * gateway restarts the server as soon as it has no running call. At twice this number, it does not wait. */
+#define LIMIT_MCP_RETAINED 512u
+/* Time after a server's last call during which the gateway extends the grants of that server's completed calls. */
+#define LIMIT_MCP_RETAINED_RENEWAL_MS (5u * 60 * 1000)
 /* Replaces server.idle-ms, if that is longer, for a server whose client has closed its stream and sent nothing
  * since. */
 #define LIMIT_MCP_DISCONNECTED_MS 10000u

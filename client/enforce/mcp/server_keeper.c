@@ -38,7 +38,7 @@ static int supervise_server(void *arg)
     int code = PROGRAM_NOT_RUN;
     job->page->supervisor = getpid();
     bool runs =
-        lapse_is_ok(server_record_fill(SERVER_KEEPER_RECORD_FD)
+        lapse_is_ok(server_record_fill(SERVER_KEEPER_RECORD_FD, job->page->init_lock)
                         ? program_start_as(job->page->has_user ? &job->page->user : NULL, job->command,
                                            (const char *const[]){NULL}, &pid, &error)
                         : lapse_fail(&error, LAPSE_UNAVAILABLE,

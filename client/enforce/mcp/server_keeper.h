@@ -23,11 +23,12 @@
 
 struct server_keeper_page {
     pid_t gateway;
-    bool has_user; /* COMMAND runs as `user`. */
+    uint64_t init_lock; /* See server_records.init_lock. */
+    bool has_user;      /* COMMAND runs as `user`. */
     struct program_user user;
     _Atomic(pid_t) supervisor; /* 0 until the supervisor has started */
-    /* The time, by clock_boot_ms, at which the supervisor terminates the server; 0 if no call is in progress. The
-     * supervisor checks it twice a second. */
+    /* The time, by clock_boot_ms, at which the supervisor terminates the server; 0 if the server has no running
+     * or completed call that can lose access. The supervisor checks it twice a second. */
     _Atomic(int64_t) until_ms;
     _Atomic(bool) all_dead; /* All of the server's processes are dead, or COMMAND has not been started yet. */
 };

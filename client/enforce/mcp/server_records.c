@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <signal.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/mman.h>
@@ -18,6 +19,7 @@
 #include "base/random.h"
 #include "client/enforce/common/cgroup.h"
 #include "client/enforce/common/location.h"
+#include "client/lib/program/init.h"
 
 #define NAME_PREFIX "server-"
 
@@ -28,15 +30,20 @@ struct record {
     uint64_t cgroup_namespace;
     uint64_t cgroup_id; /* the inode of `cgroup`, which the kernel does not reuse; 0 if it is unknown */
     char cgroup[CGROUP_PATH_SIZE];
+    /* A record of release 0.5.0 ends here. */
+    char machine[POINT_MACHINE_ID_SIZE];
+    uint64_t init_lock;
 };
 
 /* ---- In the supervisor */
 
-bool server_record_fill(int fd)
+bool server_record_fill(int fd, uint64_t init_lock)
 {
-    struct record record = {.supervisors = {getppid(), getpid()}, .cgroup_namespace = point_namespace("cgroup")};
+    struct record record = {
+        .supervisors = {getppid(), getpid()}, .cgroup_namespace = point_namespace("cgroup"), .init_lock = init_lock};
     struct stat cgroup;
     clock_boot_id(record.boot);
+    point_machine_id(record.machine);
     if (cgroup_find(getpid(), record.cgroup) && stat(record.cgroup, &cgroup) == 0)
         record.cgroup_id = cgroup.st_ino;
     return pwrite(fd, &record, sizeof record, 0) == (ssize_t)sizeof record;
@@ -49,11 +56,29 @@ void server_record_clear(int fd)
 
 /* ---- In the gateway */
 
+static struct flock describe_init_lock(short type, uint64_t offset)
+{
+    return (struct flock){.l_type = type, .l_whence = SEEK_SET, .l_start = (off_t)offset, .l_len = 1};
+}
+
+/* Returns true if process 1 now holds a lock on this byte of the directory. */
+static bool lock_until_init_exits(const char *directory, uint64_t offset)
+{
+    struct flock lock = describe_init_lock(F_RDLCK, offset);
+    const int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const bool is_locked = fd >= 0 && fcntl(fd, F_OFD_SETLK, &lock) == 0 && init_keep_file_open(fd);
+    if (fd >= 0)
+        (void)close(fd);
+    return is_locked;
+}
+
 void server_records_init(struct server_records *records, const char *directory)
 {
     uint64_t id;
     random_bytes(&id, sizeof id);
+    const uint64_t offset = id >> 2 | 1; /* A positive off_t. */
     records->directory = directory;
+    records->init_lock = lock_until_init_exits(directory, offset) ? offset : 0;
     (void)snprintf(records->prefix, sizeof records->prefix, NAME_PREFIX "%016" PRIx64 "-", id);
 }
 
@@ -85,12 +110,20 @@ void server_records_remove(const struct server_records *records, uint64_t number
 }
 
 /* Returns true if the processes cannot have survived, although their supervisors did not confirm their termination. */
-static bool is_environment_gone(const struct record *record)
+static bool is_environment_gone(int directory, const struct record *record)
 {
-    char boot[CLOCK_BOOT_ID_SIZE], own_cgroup[CGROUP_PATH_SIZE];
+    char boot[CLOCK_BOOT_ID_SIZE], machine[POINT_MACHINE_ID_SIZE], own_cgroup[CGROUP_PATH_SIZE];
+    struct flock lock = describe_init_lock(F_WRLCK, record->init_lock);
     struct stat cgroup;
     clock_boot_id(boot);
-    if (boot[0] != '\0' && record->boot[0] != '\0' && strcmp(boot, record->boot) != 0)
+    point_machine_id(machine);
+    if (boot[0] == '\0' || record->boot[0] == '\0')
+        return false;
+    /* Another boot ID proves a reboot only on the same machine, because a volume can move between running machines. */
+    if (strcmp(boot, record->boot) != 0)
+        return machine[0] != '\0' && strncmp(machine, record->machine, sizeof machine) == 0;
+    /* When process 1 exits, the kernel kills all processes of its PID namespace, and allows no new ones. */
+    if (record->init_lock != 0 && fcntl(directory, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK)
         return true;
     /* The path is meaningful only with the same view of the cgroups. A cgroup can be removed only when it is empty. */
     if (record->cgroup_id == 0 || record->cgroup_namespace != point_namespace("cgroup") ||
@@ -100,7 +133,7 @@ static bool is_environment_gone(const struct record *record)
 }
 
 /* Returns NULL if all processes of the record's server are dead, and otherwise why that is not verified. */
-static const char *verify_record(int fd)
+static const char *verify_record(int directory, int fd)
 {
     struct record record = {0};
     const bool has_supervisor = flock(fd, LOCK_EX | LOCK_NB) != 0;
@@ -114,7 +147,7 @@ static const char *verify_record(int fd)
                 (void)kill(record.supervisors[i], SIGCONT);
         return "the MCP server's supervisor process is still running";
     }
-    if (len == 0 || (len == (ssize_t)sizeof record && is_environment_gone(&record)))
+    if (len == 0 || (len >= (ssize_t)offsetof(struct record, machine) && is_environment_gone(directory, &record)))
         return NULL;
     return "its supervisor process did not confirm the termination. Check that none of the server's processes is left, "
            "then delete the file";
@@ -123,7 +156,7 @@ static const char *verify_record(int fd)
 static bool scan_file(const struct server_records *records, int directory, const char *name, bool is_verbose)
 {
     const int fd = openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    const char *obstacle = fd < 0 ? strerror(errno) : verify_record(fd);
+    const char *obstacle = fd < 0 ? strerror(errno) : verify_record(directory, fd);
     if (obstacle == NULL)
         (void)unlinkat(directory, name, 0);
     else if (is_verbose)

@@ -8,7 +8,8 @@
  *   locked               a supervisor is alive, and terminates the processes unless it is stopped
  *   unlocked and empty   all processes are dead
  *   unlocked and filled  the supervisors were killed, or could not kill a process. The processes are dead if the host
- *                        has rebooted, or if their cgroup has been removed, as systemd does when a unit stops
+ *                        has rebooted, if their cgroup has been removed, as systemd does when a unit stops, or if
+ *                        process 1 of their container has exited
  *
  * Without server.user, the server could change these files, just as it could read the gateway's key. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_SERVER_RECORDS_H
@@ -22,6 +23,8 @@
 struct server_records {
     const char *directory;                   /* "" if the gateway keeps no records */
     char prefix[SERVER_RECORDS_PREFIX_SIZE]; /* The prefix of the names of this process's files. */
+    /* The offset of a byte of the directory that process 1 of this container keeps locked until it exits, or 0. */
+    uint64_t init_lock;
 };
 
 /* Borrows `directory`, which exists or is "". */
@@ -35,7 +38,7 @@ void server_records_remove(const struct server_records *records, uint64_t number
 bool server_records_scan(const struct server_records *records, bool is_verbose);
 
 /* Describes the calling supervisor in its record. Returns false, with errno set, on failure. */
-bool server_record_fill(int fd);
+bool server_record_fill(int fd, uint64_t init_lock);
 /* Records that all processes of the server are dead. */
 void server_record_clear(int fd);
 

@@ -135,6 +135,8 @@ static void leave_process(struct link *link, enum mcp_stop_outcome stop_outcome,
     lines_drain(link->lines);
     link->process = NULL;
     link->is_overdue = false;
+    if (link->session != NULL)
+        mcp_server_exited(link->session, stop_outcome, why);
     for (struct request *next, *request = TAILQ_FIRST(&link->requests); request != NULL; request = next) {
         next = TAILQ_NEXT(request, entry);
         if (request->waiting == NULL && request->unsent == NULL)
@@ -324,6 +326,7 @@ static bool start_process(struct link *link)
                                               .stdio = files};
         *process = (struct process){.server = server, .link = link, .number = number, .page = page};
         page->gateway = getpid();
+        page->init_lock = server->records->init_lock;
         page->all_dead = true;
         page->has_user = server->user != NULL;
         if (page->has_user)
@@ -371,11 +374,13 @@ static void update_supervisor_deadline(const struct link *link)
     struct lapse_guard_status status;
     const int64_t now_ms = clock_boot_ms();
     lapse_guard_get_status(link->server->point->guard, &status);
-    int64_t left_ms = status.sessions_valid_for_ms;
+    const int64_t retained_ms = link->session == NULL ? -1 : mcp_session_retained_ms(link->session);
+    int64_t left_ms = min_i64(status.sessions_valid_for_ms, retained_ms < 0 ? INT64_MAX : retained_ms);
     for (const struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
          request = TAILQ_NEXT(request, entry))
         left_ms = min_i64(left_ms, mcp_call_get_status(request->call).left_ms);
-    link->process->page->until_ms = TAILQ_EMPTY(&link->requests) ? 0 : now_ms + left_ms + LIMIT_MCP_STOP_MS;
+    link->process->page->until_ms =
+        TAILQ_EMPTY(&link->requests) && retained_ms < 0 ? 0 : now_ms + left_ms + LIMIT_MCP_STOP_MS;
 }
 
 static void write_request(struct link *link, struct request *request)
@@ -509,6 +514,15 @@ static void forget_call(void *arg, struct mcp_call *call)
     free(request);
 }
 
+static void kill_server(void *arg, const char *why)
+{
+    struct link *link = arg;
+    if (is_alive(link))
+        log_info("stopping an MCP server", LOG_STR("subject", mcp_session_subject(link->session)),
+                 LOG_STR("reason", why));
+    kill_process(link, why);
+}
+
 static void close_link(void *arg)
 {
     struct link *link = arg;
@@ -522,7 +536,7 @@ const struct mcp_server_ops stdio_server_ops = {.open = open_link,
                                                 .stop = stop_call,
                                                 .forget = forget_call,
                                                 .close = close_link,
-                                                .kills = true,
+                                                .kill = kill_server,
                                                 .starts_processes = true};
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */

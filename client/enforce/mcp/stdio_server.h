@@ -4,7 +4,8 @@
  * server. That also terminates the session's other calls. The session continues: its next request restarts COMMAND, and
  * the gateway replays the AI agent's `initialize`. See docs/design/ai-agents.md#stopping-a-call.
  *
- * An idle process is stopped in the same way, after a timeout or when another session needs its capacity. */
+ * A process is stopped in the same way when a completed call loses access (retained.c). An idle process is also stopped
+ * after a timeout, or when another session needs its capacity. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_STDIO_SERVER_H
 #define LAPSE_CLIENT_ENFORCE_MCP_STDIO_SERVER_H
 

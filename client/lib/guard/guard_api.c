@@ -208,6 +208,20 @@ void guard_session_record(struct lapse_guard_session *session)
     guard_wake(guard);
 }
 
+void guard_session_finish_record(struct lapse_guard_session *session, const struct lapse_guard_session_result *result)
+{
+    struct lapse_guard *guard = session->guard;
+    if (guard_is_forked(guard))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    if (session->barrier == 0 && result->companion != NULL)
+        session->barrier = result->companion->barrier;
+    session_report_end(&guard->sessions, session, result, (struct slice){0}, guard_session_time(guard).ms);
+    session_share_release(&guard->sessions, session);
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
+}
+
 void *lapse_guard_session_data(const struct lapse_guard_session *session)
 {
     return session->data;

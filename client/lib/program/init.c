@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,15 +15,32 @@
  * lapse-proxy.service. */
 #define ORPHANS_MS 30000
 
+/* The command's end of a socket pair, or -1. Process 1 never reads from the other end, so a file that is sent to it
+ * stays open in its receive queue until it exits. */
+static int init_socket = -1;
+
+bool init_keep_file_open(int fd)
+{
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof fd)] = {0};
+    struct msghdr message = {.msg_control = control, .msg_controllen = sizeof control};
+    struct cmsghdr *header = (struct cmsghdr *)control;
+    *header = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+    memcpy(CMSG_DATA(header), &fd, sizeof fd);
+    return init_socket >= 0 && sendmsg(init_socket, &message, MSG_DONTWAIT | MSG_NOSIGNAL) == 0;
+}
+
 void init_run_as_pid_one(void)
 {
+    int ends[2];
     sigset_t all, before;
     if (getpid() != 1)
         return;
     CHECK(sigfillset(&all) == 0 && sigprocmask(SIG_SETMASK, &all, &before) == 0);
     (void)signal(SIGCHLD, SIG_DFL); /* If SIGCHLD is ignored, waitpid returns no exit code. */
-    pid_t command = fork();
+    pid_t command = socketpair(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0, ends) == 0 ? fork() : -1;
     if (command == 0) {
+        (void)close(ends[0]);
+        init_socket = ends[1];
         CHECK(sigprocmask(SIG_SETMASK, &before, NULL) == 0);
         return;
     }

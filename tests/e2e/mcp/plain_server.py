@@ -7,6 +7,7 @@ page."""
 import json
 import os
 import pathlib
+import subprocess
 import sys
 import threading
 import time
@@ -27,6 +28,14 @@ def wait(tag):
     return "done"
 
 
+def start_job(tag):
+    """Starts a job that detaches like a daemon and ignores SIGTERM, and returns its pid. The job runs until the file
+    DIRECTORY/TAG.done exists, or DIRECTORY is removed."""
+    job = 'trap "" TERM; echo $$; exec >&-; while [ -d "$1" ] && [ ! -e "$1/$2.done" ]; do sleep 0.2; done'
+    command = ["setsid", "--fork", "sh", "-c", job, "-", DIRECTORY, tag]
+    return int(subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE).stdout)
+
+
 def describe_process(path):
     return {
         "uid": os.getuid(),
@@ -36,7 +45,7 @@ def describe_process(path):
     }
 
 
-TOOLS = {"pid": os.getpid, "wait": wait, "process": describe_process, "mirror": None} | dict.fromkeys(
+TOOLS = {"pid": os.getpid, "wait": wait, "process": describe_process, "mirror": None, "job": start_job} | dict.fromkeys(
     ["move", "read_all", "github/list_issues", "context7:get-docs", "Create Share", "größe", "drop"], lambda **_: "done"
 )
 

@@ -528,7 +528,9 @@ class Url(unittest.TestCase):
             self.assertNotIn("has ended, with", done.stdout, "the parent grant is not a task")
 
             task = request("mcp/elsewhere/*")  # This grant is outside the gateway's scope.
-            call_and_complete(request("mcp/later/stubborn", "--task-id", task), "task")
+            again = request("mcp/later/stubborn", "--task-id", task)
+            cluster.lapse("oncall", "approve", again)  # An operator has revoked the same access above.
+            call_and_complete(again, "task")
             # Do not wait for confirmations, because the task's scope includes gateways that other tests have killed.
             cluster.lapse("operator", "revoke", task, "--until", "committed")
             receipt = eventually(

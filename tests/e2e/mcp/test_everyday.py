@@ -167,7 +167,7 @@ class Everyday(unittest.TestCase):
         session = agent.session()
         listed = [
             tool["name"]
-            for page in range(11)
+            for page in range(12)
             for tool in session.request("tools/list", cursor=str(page)).result["tools"]
         ]
         for name, resource in (
@@ -199,6 +199,7 @@ class Everyday(unittest.TestCase):
         ):
             self.assertRegex(call(Agent(gateway).session(), tool, **arguments), f"was not made.*mcp/paths/{tool}/etc/a")
         self.assertEqual(self.recorded("calls"), ["move", "read_all"])
+        self.assertEqual(session.post(method="DELETE").status // 100, 2)
         eventually("all sessions are closed", lambda: gateway.metric("lapse_guard_sessions") == 0)
 
     def test_G5_revoking_the_grant_of_any_argument_stops_the_call(self):
