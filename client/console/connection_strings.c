@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/url.h"
 
 #define SCHEME "postgresql://"
 #define DIGITS "0123456789"
@@ -51,21 +52,14 @@ static const char *join_servers(const struct lapse_points_found *found, char *ou
     return servers[0];
 }
 
-static void percent_encode(const char *text, char *out, size_t size)
-{
-    CHECK(3 * strlen(text) < size);
-    for (*out = '\0'; *text != '\0'; text++)
-        out += snprintf(out, 4, strchr(ALPHANUMERIC ".-_", *text) != NULL ? "%c" : "%%%02X", (unsigned char)*text);
-}
-
 json_t *connection_strings_build(const struct lapse_points_found *found, const char *database, const char *user)
 {
     char servers[SERVERS_MAX * (LIMIT_POINT_ADDRESS + 1)], path[3 * LIMIT_RESOURCE + 1], name[3 * LIMIT_ACTION + 1];
     const char *first = join_servers(found, servers, sizeof servers);
     if (first == NULL)
         return NULL;
-    percent_encode(database, path, sizeof path);
-    percent_encode(user, name, sizeof name);
+    (void)url_encode(database, path, sizeof path);
+    (void)url_encode(user, name, sizeof name);
     const char *colon = strrchr(first, ':');
     const int brackets = *first == '[';
     return json_pack("{s:o, s:o, s:s#, s:s, s:s, s:s, s:s}", "psql",

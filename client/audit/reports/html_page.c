@@ -2,8 +2,6 @@
 
 #include <string.h>
 
-#include "base/text.h"
-
 /* A cell without spaces, such as a name, ID or time, stays on one line up to this length. */
 #define WORD_BYTES 40
 
@@ -80,48 +78,6 @@ void html_end(FILE *out, const char *footer)
     fputs("<footer>", out);
     html_text(out, footer);
     fputs("</footer>\n</body>\n</html>\n", out);
-}
-
-/* --- Text --------------------------------------------------------------------------------------------------------- */
-
-static const char *entity_of(uint32_t c)
-{
-    switch (c) {
-    case '&':
-        return "&amp;";
-    case '<':
-        return "&lt;";
-    case '>':
-        return "&gt;";
-    case '"':
-        return "&quot;";
-    case '\'':
-        return "&#39;";
-    default:
-        return NULL;
-    }
-}
-
-static void put_escaped(FILE *out, char c)
-{
-    if (entity_of((unsigned char)c) != NULL)
-        fputs(entity_of((unsigned char)c), out);
-    else
-        fputc(c, out);
-}
-
-void html_text(FILE *out, const char *text)
-{
-    struct slice rest = slice_str(text);
-    while (rest.len > 0) {
-        char shown[TEXT_SHOWN_SIZE];
-        uint32_t code = text_show(&rest, shown);
-        if (code == '\n' || code == '\t')
-            fputs(code == '\n' ? "<br>" : " ", out);
-        else
-            for (const char *at = shown; *at != '\0'; at++)
-                put_escaped(out, *at);
-    }
 }
 
 /* --- Page elements ------------------------------------------------------------------------------------------------ */

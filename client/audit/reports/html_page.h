@@ -9,14 +9,12 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/html.h"
+
 void html_begin(FILE *out, const char *title);
 /* Returns the content of <style>, for a content security policy. The content is the same in all pages. */
 const char *html_style(void);
 void html_end(FILE *out, const char *footer);
-
-/* Writes `text` with HTML's special characters escaped. Control characters and bidirectional overrides appear in the
- * form <U+202E> (base/text.h). */
-void html_text(FILE *out, const char *text);
 
 /* Starts a section with a heading. Close it with html_section_end. */
 void html_section(FILE *out, const char *title);
