@@ -416,6 +416,7 @@ struct offer_result {
     char message[1024];
     struct slice actions[LIMIT_CATALOG_ACTIONS];
     uint32_t n_actions;
+    bool uncovered;
 };
 void store_find_offer(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
                       const struct offer_query *query, struct offer_result *response);

@@ -35,6 +35,7 @@ void core_offers_find(struct core_call *call)
     struct offer_result answer;
     store_find_offer(core_call_store(call), &previewer, call->time_ms, &call->offer, &answer);
     lapse_v1_FindOfferResponse message = {call->epoch, call->revision, call->time_ms, answer.missing};
+    message.uncovered = answer.uncovered;
     (void)snprintf(message.message, sizeof message.message, "%s", answer.message);
     for (; message.actions_count < answer.n_actions; message.actions_count++)
         CHECK(slice_to_cstr(answer.actions[message.actions_count], message.actions[message.actions_count],

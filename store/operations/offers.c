@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/suggest.h"
 #include "proto/model.h"
+#include "proto/policy/admin_roles.h"
 #include "store/lookup/point_lookup.h"
 #include "store/operations/limits.h"
 
@@ -306,6 +307,23 @@ static void explain_missing_offer(struct survey *survey, const struct offer_quer
         SET_MESSAGE(response, "%.*s is not in the list of resources that you may connect to%s", SHOWN(resource), near);
 }
 
+static bool stop_at_first_point(void *arg, const struct point *point)
+{
+    (void)arg, (void)point;
+    return false;
+}
+
+/* Returns true if the caller may request the query's first action, but no registered point guards the resource. The
+ * cluster itself enforces the admin roles. */
+static bool is_uncovered(struct survey *survey, const struct offer_query *query)
+{
+    struct slice actions = query->actions, action;
+    struct access_preview access_preview;
+    return scope_next(&actions, &action) && admin_role_of_resource(query->resource) == 0 &&
+           store_visit_overlapping_points(survey->store, query->resource, stop_at_first_point, NULL) &&
+           may_request(survey, query->resource, action, &access_preview);
+}
+
 void store_find_offer(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
                       const struct offer_query *query, struct offer_result *response)
 {
@@ -330,5 +348,6 @@ void store_find_offer(const struct store *store, const struct store_previewer *p
         explain_missing_offer(&survey, query, action, response);
         break;
     }
+    response->uncovered = is_uncovered(&survey, query);
     free(survey.served);
 }

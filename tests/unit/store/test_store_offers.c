@@ -118,6 +118,30 @@ Test(store_offers, a_point_reports_only_for_its_own_id_and_scope)
     points_finish(store);
 }
 
+static bool is_uncovered(const struct store *store, const char *caller, const char *resource)
+{
+    struct offer_result answer;
+    store_find_offer(store, &(struct store_previewer){slice_str(caller)}, store_time_ms(store),
+                     &(struct offer_query){slice_str(resource), slice_str("read")}, &answer);
+    return answer.uncovered;
+}
+
+Test(store_offers, a_resource_without_a_point_is_reported_only_to_a_caller_who_may_request_it)
+{
+    struct policy_rule rule = governed_rule("reading", "web/*");
+    rule.requesters.items[0] = slice_str("user:req1");
+    governed_step(&rule, 1, "");
+    struct store *store = store_with_proxy(&rule, 1, "db/*");
+    must_apply(store, points_bind(OTHER, ROLE_ENFORCER, "web/*"));
+    start_point(store, OTHER, "agent", 2, "web/shop/*");
+    expect(is_uncovered(store, "user:req1", "web/shp/orders"));
+    expect(!is_uncovered(store, "user:req1", "web/shop/orders"));
+    expect(!is_uncovered(store, "user:req1", "web/*"));
+    expect(!is_uncovered(store, "user:req2", "web/shp/orders"));
+    expect(!is_uncovered(store, "user:req1", "queue/orders"));
+    points_finish(store);
+}
+
 Test(store_offers, a_catalog_outlives_restarts_and_snapshots_but_not_its_role_or_its_id)
 {
     struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
