@@ -25,7 +25,7 @@ agent_lib = static_library('lapse-agent',
   files(
     'agent/programs/program_files.c', 'agent/programs/programs.c'),
   files(
-    'agent/http/decide.c', 'agent/http/ext_authz.c', 'agent/http/ext_authz_message.c', 'agent/http/http.c',
+    'agent/http/decide.c', 'agent/http/denial_page.c', 'agent/http/ext_authz.c', 'agent/http/ext_authz_message.c', 'agent/http/http.c',
     'agent/http/http_answer.c', 'agent/http/program_events.c'),
   files(
     'agent/sessions/local.c', 'agent/sessions/local_ending.c', 'agent/sessions/local_message.c', 'agent/sessions/local_processes.c',

@@ -37,6 +37,21 @@ Test(agent_config, a_minimal_configuration_gets_defaults)
     expect_eq(config.maps.n, 0);
 }
 
+Test(agent_config, the_console_url_must_be_the_origin_of_a_web_site)
+{
+    const char *const invalid[] = {"javascript:alert(1)",  "//example.org",         "https://",
+                                   "https:///a",           "https://a@example.org", "https://example.org/a",
+                                   "https://example.org?", "https://example.org\"", "https://example.org\\a"};
+    struct lapse_error error;
+    char text[1024];
+    expect(lapse_is_ok(load_config(HEAD "console-url = https://console.example.org/\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD "console-url = http://[::1]:7405\n", &error)), "%s", error.message);
+    for (size_t i = 0; i < ARRAY_LEN(invalid); i++) {
+        (void)snprintf(text, sizeof text, HEAD "console-url = %s\n", invalid[i]);
+        assert_refused(text, "an HTTP or HTTPS URL");
+    }
+}
+
 Test(agent_config, a_boolean_setting_accepts_yes_no_on_and_off)
 {
     const struct {

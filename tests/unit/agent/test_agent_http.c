@@ -159,6 +159,82 @@ Test(agent_http, without_a_grant_it_denies_with_the_reason)
     assert_says(answer, "X-Lapse-Reason: NO_GRANT\r\n");
 }
 
+#define FROM_BROWSER "Accept: text/html,application/xhtml+xml,*/*;q=0.8\r\n"
+
+static void configure_console(void)
+{
+    (void)snprintf(config.console_url, sizeof config.console_url, "https://console.example.org");
+}
+
+Test(agent_http, a_denied_browser_receives_a_page_with_a_link_to_the_request_form)
+{
+    assert_says(request_auth(ASKED FROM_BROWSER), "<p>Request one: lapse request --resource web/reports/q3 ");
+    configure_console();
+    assert_says(request_auth(ASKED "Accept: */*\r\n"), "Content-Type: text/plain");
+    const char *answer = request_auth(ASKED FROM_BROWSER);
+    assert_says(answer, "HTTP/1.1 403 ");
+    assert_says(answer, "Content-Type: text/html");
+    assert_says(answer, "Content-Security-Policy: default-src 'none'");
+    assert_says(answer, "<dd>dev1</dd>");
+    assert_says(answer, "<dd>web/reports/q3</dd>");
+    assert_says(answer, "(NO_GRANT)</dd>");
+    assert_says(answer, "href=\"https://console.example.org/#/request?resource=web%2Freports%2Fq3&amp;actions=get\"");
+    guard.state = LAPSE_GUARD_STALE;
+    answer = request_auth(ASKED FROM_BROWSER);
+    assert_says(answer, "Try again in a minute");
+    expect_null(strstr(answer, "href"), "a request cannot resolve an outage");
+}
+
+Test(agent_http, nginx_fetches_the_same_page_from_a_separate_url)
+{
+    char url[2048], request[4096];
+    configure_console();
+    config.proxy.kind = AGENT_PROXY_NGINX;
+    const char *answer = request_auth(
+        "X-Original-URI: /a+b=c%20d\r\nX-Original-Method: GET\r\nX-Forwarded-User: dev1+x\r\n" FROM_BROWSER);
+    char *page = strdup(strstr(answer, "<!doctype"));
+    assert_says(page, "?resource=web%2Fa%2Bb%3Dc%2520d&amp;");
+    expect_eq(sscanf(strstr(answer, "X-Lapse-Page: "), "X-Lapse-Page: %2047s", url), 1);
+    (void)snprintf(request, sizeof request, "GET %s HTTP/1.1\r\n" END, url);
+    answer = ask_at(agent_http_port(http), request);
+    assert_says(answer, "HTTP/1.1 403 ");
+    assert_says(answer, "Content-Security-Policy: default-src 'none'");
+    expect_str_eq(strstr(answer, "<!doctype"), page);
+    free(page);
+    (void)snprintf(request, sizeof request, "GET %s HTTP/1.1\r\nSec-Fetch-Site: cross-site\r\n" END, url);
+    assert_says(ask_at(agent_http_port(http), request), "X-Lapse-Reason: FOREIGN_CALLER\r\n");
+}
+
+Test(agent_http, the_url_of_a_page_is_omitted_if_it_could_overflow_the_buffer_of_nginx)
+{
+    char headers[4096];
+    configure_console();
+    config.proxy.kind = AGENT_PROXY_NGINX;
+    (void)snprintf(headers, sizeof headers,
+                   "X-Original-URI: /%02000d\r\nX-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n" FROM_BROWSER, 0);
+    const char *answer = request_auth(headers);
+    assert_says(answer, "(NO_GRANT)</dd>");
+    expect_null(strstr(answer, "X-Lapse-Page"));
+}
+
+#define MARKUP "%22%27%3E%3Cscript%3E%26"
+
+Test(agent_http, the_page_escapes_every_value)
+{
+    const char *const reasons[] = {"NO_GRANT", "OTHER_RESOURCE" MARKUP, "NOT_ACTIVE"};
+    char request[1024];
+    for (size_t i = 0; i < 2 * ARRAY_LEN(reasons); i++) {
+        if (i == ARRAY_LEN(reasons))
+            configure_console();
+        (void)snprintf(request, sizeof request,
+                       "GET /denial?reason=%s&subject=%s%%E2%%80%%AE&resource=%s&action=%s&grant=%s HTTP/1.1\r\n" END,
+                       reasons[i % ARRAY_LEN(reasons)], MARKUP, MARKUP, MARKUP, MARKUP);
+        const char *answer = ask_at(agent_http_port(http), request);
+        assert_says(answer, "<dd>&quot;&#39;&gt;&lt;script&gt;&amp;&lt;U+202E&gt;</dd>");
+        expect_null(strstr(answer, "<script"), "%s", answer);
+    }
+}
+
 Test(agent_http, a_missing_subject_returns_401)
 {
     const char *answer = request_auth("X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\n");

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/url.h"
 #include "client/enforce/agent/limits.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
@@ -55,6 +56,14 @@ static lapse_result set_hosts(const struct setting *setting, const char *value, 
 {
     lapse_result result = local_http_hosts_validate(value, error);
     return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
+}
+
+static lapse_result set_console_url(const struct setting *setting, const char *value, void *config,
+                                    struct lapse_error *error)
+{
+    const char *path = *value == '\0' ? "" : url_skip_origin(value);
+    return path != NULL && (*path == '\0' || strcmp(path, "/") == 0) ? setting_text(setting, value, config, error)
+                                                                     : setting_refuse(setting, value, error);
 }
 
 static lapse_result add_scope(const struct setting *setting, const char *value, void *arg, struct lapse_error *error)
@@ -168,6 +177,10 @@ static const struct setting rows[] = {
      .help = "Header that identifies the client's TCP connection: CLIENT-ADDRESS PORT PROXY-ADDRESS PORT PROTOCOL"},
     {"http", "hosts", set_hosts, MEMBER(hosts), .fallback = "", .example = "#agent.example.org",
      .help = "Comma-separated host names that are accepted in the Host header, in addition to localhost"},
+    {"http", "console-url", set_console_url, MEMBER(console_url), .fallback = "",
+     .accepted = "an HTTP or HTTPS URL without a path, such as https://console.example.org",
+     .example = "#https://console.example.org",
+     .help = "Address of the shared console, to whose request form the page for a denied browser links"},
     {"http", "uids", set_uids, MEMBER(http_callers), .fallback = SYSTEM_ACCOUNTS,
      .help = "Comma-separated user IDs that may send checks to the TCP port; \"system\" means all IDs below 1000"},
     {"http", "record-after-ms", setting_number, MEMBER(record_after_ms), .fallback = "5000", .min = 0,

@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/liveness.h"
+#include "client/enforce/agent/http/denial_page.h"
 #include "client/enforce/agent/http/http_answer.h"
 #include "client/enforce/agent/http/program_events.h"
 #include "client/enforce/agent/limits.h"
@@ -69,7 +70,7 @@ static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *co
                                          visitor_find_user(http1_visitor(connection), &uid) ? &uid : NULL, &error))))
         return true;
     agent_decide_foreign(http->options.decider, &error, &refused);
-    *sent = http_answer_auth(connection, &refused);
+    *sent = http_answer_refused_caller(connection, &refused);
     return false;
 }
 
@@ -91,7 +92,8 @@ static enum MHD_Result answer(const struct exchange *exchange)
     case QUESTION_EVALUATION:
         return evaluation_answer(exchange->connection, &exchange->answer);
     default:
-        return http_answer_auth(exchange->connection, &exchange->answer);
+        return http_answer_auth(exchange->connection, exchange->http->options.config, &exchange->question,
+                                &exchange->answer);
     }
 }
 
@@ -142,7 +144,7 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
     agent_proxy_read_request(&http->options.config->proxy, &request);
     agent_decide(http->options.decider, &request, &question, &decided);
     if (!decided.waits)
-        return http_answer_auth(connection, &decided);
+        return http_answer_auth(connection, http->options.config, &question, &decided);
     struct exchange *exchange = exchange_new(http, connection);
     exchange->question = question;
     exchange->answer = decided;
@@ -199,13 +201,19 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
         return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http.visitors,
                                     http1_visitor(connection));
     }
+    if (strcmp(path, DENIAL_PAGE_PATH) == 0) {
+        enum MHD_Result refused = MHD_NO;
+        if (!is_caller_allowed(http, connection, false, &refused))
+            return refused;
+        return denial_page_serve(connection, http->options.config->console_url);
+    }
     if (strcmp(path, "/healthz") == 0)
         return serve_health(connection);
     if (strcmp(path, "/readyz") == 0)
         return http_answer_readiness(connection, agent_decider_guard(http->options.decider));
     return http_answer_text(connection, MHD_HTTP_NOT_FOUND,
-                            "not found; the available paths are /auth, /v1/check, " PROGRAM_EVENTS_PATH
-                            ", " AUTHZEN_PATH ", /healthz and /readyz");
+                            "not found; the available paths are /auth, " DENIAL_PAGE_PATH
+                            ", /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH ", /healthz and /readyz");
 }
 
 /* Returns the kind of query in the body, or QUESTION_AUTH if the route has no body. */

@@ -1,6 +1,7 @@
 /* The agent's HTTP/1.1 listener, which runs on one libmicrohttpd thread:
  *
  *   any /auth        a reverse proxy, whose headers (proxy.h) describe the original request; 200, 401 or 403
+ *   GET /denial      the page for a denied browser: denial_page.h
  *   POST /v1/check   a check request and its response, in JSON
  *   POST /access/v1/evaluation   the same in the format of the OpenID Authorization API (AuthZEN)
  *   /v1/connections  for programs that hold connections: program_events.h

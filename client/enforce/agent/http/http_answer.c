@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "client/enforce/agent/http/denial_page.h"
 #include "client/enforce/agent/limits.h"
 #include "client/enforce/common/point.h"
 #include "client/lib/text/value.h"
@@ -52,7 +53,9 @@ enum MHD_Result http_answer_readiness(struct MHD_Connection *connection, struct 
 
 /* ---- Decisions */
 
-enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_response *answer)
+/* Sends a decision with the X-Lapse- headers. The body is a line of text if `page` is NULL. */
+static enum MHD_Result send_decision(struct MHD_Connection *connection, const struct agent_response *answer,
+                                     const char *page, const char *page_url)
 {
     const struct lapse_guard_decision *decision = &answer->decision;
     const bool has_subject = answer->permit && decision->subject[0] != '\0';
@@ -70,9 +73,30 @@ enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct
         {has_subject ? "X-Lapse-Valid-For-Ms" : NULL, valid_for_ms},
         {"X-Lapse-Revision", revision},
         {answer->challenge != NULL ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL, answer->challenge},
+        {page != NULL ? "Content-Security-Policy" : NULL, DENIAL_PAGE_POLICY},
+        {page_url != NULL ? "X-Lapse-Page" : NULL, page_url},
     };
-    return http1_answer(connection, answer->status, HTTP1_TEXT, headers, ARRAY_LEN(headers),
-                        slice_of(line, (size_t)len));
+    return http1_answer(connection, answer->status, page != NULL ? DENIAL_PAGE_TYPE : HTTP1_TEXT, headers,
+                        ARRAY_LEN(headers), page != NULL ? slice_str(page) : slice_of(line, (size_t)len));
+}
+
+enum MHD_Result http_answer_refused_caller(struct MHD_Connection *connection, const struct agent_response *answer)
+{
+    return send_decision(connection, answer, NULL, NULL);
+}
+
+enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_config *config,
+                                 const struct agent_check_request *question, const struct agent_response *answer)
+{
+    if (answer->permit || !denial_page_is_accepted(connection))
+        return send_decision(connection, answer, NULL, NULL);
+    const struct denial denial = {answer->reason, question->subject, question->resource, question->action,
+                                  answer->decision.grant};
+    char url[DENIAL_PAGE_URL_SIZE], *page = denial_page_render(&denial, config->console_url);
+    const bool has_url = config->proxy.kind == AGENT_PROXY_NGINX && denial_page_url(&denial, url);
+    enum MHD_Result sent = send_decision(connection, answer, page, has_url ? url : NULL);
+    free(page);
+    return sent;
 }
 
 enum MHD_Result http_answer_evaluated(struct MHD_Connection *connection, const char *body)

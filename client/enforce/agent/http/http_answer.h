@@ -15,8 +15,12 @@ enum MHD_Result http_answer_wrong_method(struct MHD_Connection *connection, cons
  * `release` is always called with `arg`. */
 enum MHD_Result http_answer_events(struct MHD_Connection *connection, MHD_ContentReaderCallback reader, void *arg,
                                    MHD_ContentReaderFreeCallback release);
-/* Sends status 200, 401 or 403 with the X-Lapse- headers. */
-enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_response *answer);
+/* Sends status 200, 401 or 403 with the X-Lapse- headers. The body of a denial is an HTML page if the client is a
+ * browser (denial_page.h), and otherwise plain text. */
+enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_config *config,
+                                 const struct agent_check_request *question, const struct agent_response *answer);
+/* Sends the result of agent_decide_foreign like http_answer_auth, but always as plain text. */
+enum MHD_Result http_answer_refused_caller(struct MHD_Connection *connection, const struct agent_response *answer);
 /* Sends status 200 for both permits and denials: {"permit": true, "reason": "ALLOWS", "grant": ...}. */
 enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_response *answer);
 /* Sends status 200 with a JSON body, and echoes the request's X-Request-ID. */
