@@ -14,6 +14,8 @@
 #ifndef LAPSE_CLIENT_CONSOLE_CONSOLE_H
 #define LAPSE_CLIENT_CONSOLE_CONSOLE_H
 
+#include <jansson.h>
+
 #include "client/rpc.h"
 
 enum console_kind {
@@ -47,10 +49,11 @@ struct console_options {
     const char *address; /* The listening address, for example "127.0.0.1:7405". Port 0 selects any free port. */
     struct console_credentials credentials; /* The user's credentials, for a local console. */
     struct console_company company;
-    uint32_t timeout_ms;    /* The default timeout of calls. */
-    const char *directory;  /* A directory for files that only this user may read. */
-    const char *lapse_path; /* The `lapse` executable, which generates reports and evidence. */
-    bool no_browser;        /* Print the link without opening a browser. */
+    const json_t *applications; /* The result of applications_load. */
+    uint32_t timeout_ms;        /* The default timeout of calls. */
+    const char *directory;      /* A directory for files that only this user may read. */
+    const char *lapse_path;     /* The `lapse` executable, which generates reports and evidence. */
+    bool no_browser;            /* Print the link without opening a browser. */
 };
 
 /* Runs the console until SIGINT, SIGTERM or SIGHUP. If the same console is already running, it only opens that console

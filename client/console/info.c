@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/console/browser_address.h"
+#include "client/console/internal.h"
 #include "client/console/person.h"
 #include "proto/api/json_call.h"
 
@@ -104,6 +105,7 @@ void info_serve(struct exchange *exchange)
     set_text(info, "endpoints", credentials->endpoints);
     set_member(info, "logged_in", json_boolean(credentials->kind != CONSOLE_CERTIFICATE));
     set_member(info, "can_log_out", json_boolean(credentials->kind == CONSOLE_SESSION));
+    set_member(info, "applications", json_deep_copy(exchange->console->options->applications));
     struct browser_address address;
     if (lapse_is_ok(browser_address_read(exchange, &address, NULL)))
         set_text(info, "network", address.cidr);

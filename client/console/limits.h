@@ -21,5 +21,7 @@
 /* Maximum size of the recent events that the console keeps for browser tabs that connect later: several minutes of
  * events in a busy cluster. */
 #define LIMIT_CONSOLE_KEPT_BYTES (1024u * 1024)
+/* Maximum number of web applications that the console lists. */
+#define LIMIT_CONSOLE_APPLICATIONS 256u
 
 #endif

@@ -5,6 +5,7 @@
 #include "base/crash.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
+#include "client/console/applications.h"
 #include "client/console/browser_address.h"
 #include "client/console/console.h"
 
@@ -50,6 +51,9 @@ static int cmd_console(struct cli *cli)
     const char *proxies = cli_text(cli, "proxies");
     struct lapse_error error;
     cli_executable_path("lapse", lapse_path);
+    json_t *applications = NULL;
+    if (!lapse_is_ok(applications_load(cli_text(cli, "applications"), &applications, &error)))
+        return cli_usage_error(cli, "%s", error.message);
     const struct console_options options = {
         .address = cli_text(cli, "listen"),
         .credentials = {.endpoints = cli_text(cli, "endpoints"),
@@ -66,6 +70,7 @@ static int cmd_console(struct cli *cli)
                     .ca_file = cli_text(cli, "trust"),
                     .issuer = cli_text(cli, "issuer"),
                     .proxies = proxies != NULL && strcmp(proxies, "none") == 0 ? NULL : proxies},
+        .applications = applications,
         .timeout_ms = (uint32_t)cli_number(cli, "timeout"),
         .directory = directory,
         .lapse_path = lapse_path,
@@ -75,6 +80,7 @@ static int cmd_console(struct cli *cli)
         result = find_directory(directory, &error);
     if (lapse_is_ok(result))
         result = console_run(&options, &error);
+    json_decref(applications);
     if (lapse_is_ok(result))
         return CLI_OK;
     return error.code == LAPSE_INVALID_ARGUMENT ? cli_usage_error(cli, "%s", error.message) : cli_fail(&error);

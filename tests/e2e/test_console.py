@@ -235,6 +235,25 @@ class Calls(WithCluster):
         self.assertGreater(info["certificate_expires_ms"], info["time_ms"])
         self.assertNotIn("problem", info)
 
+    def test_user_info_lists_the_configured_applications_and_invalid_ones_are_rejected(self):
+        file = self.cluster.dir / "applications.conf"
+        valid = "[application Wiki]\nurl = https://wiki.example/a?b=c#d\nresource = web/wiki/*\naction = read\n"
+        file.write_text(valid)
+        self.assertEqual(
+            self.console("dev1", "--applications", file).info()["applications"],
+            [{"name": "Wiki", "url": "https://wiki.example/a?b=c#d", "resource": "web/wiki/*", "action": "read"}],
+        )
+        for old, new, message in (
+            ("https://", "javascript://", "accepted: an HTTP or HTTPS URL"),
+            ("https://", "//", "accepted: an HTTP or HTTPS URL"),
+            ("wiki.example", "wiki.example@other.example", "accepted: an HTTP or HTTPS URL"),
+            ("web/wiki/*", "web/../wiki", "applications.conf:3"),
+            ("action = read", "", "Wiki is incomplete"),
+        ):
+            file.write_text(valid.replace(old, new))
+            flags = "--no-browser", "--listen", "127.0.0.1:0", "--applications", file
+            self.assertIn(message, self.cluster.lapse("dev1", "console", *flags, code=USAGE).stderr)
+
     def test_a_replaced_certificate_is_used_at_once(self):
         files = [self.cluster.dir / name for name in ("mine.pem", "mine.key")]
         put = lambda user: [shutil.copy(source, file) for source, file in zip(self.cluster.pki.files(user), files)]

@@ -46,6 +46,13 @@ static const struct cli_flag console_flags[] = {
         .help = "with --public: the IP addresses or networks, separated by commas, of the reverse proxies whose "
                 "X-Forwarded-For header the console accepts, or \"none\" (the default)",
     },
+    {
+        .name = "applications",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "the web applications to list and link to; FILE has a section [application NAME] for each, with the "
+                "settings url, resource and action",
+    },
     END,
 };
 EXAMPLES(console_examples) = {

@@ -6,8 +6,9 @@
 //   ui, route, policy, unusual              components; routing; policy predictions; unusual requests
 //   my_access, request, ...                 one page each
 
-import { html, render, useEffect, useErrorBoundary, useLayoutEffect } from './preact.js';
+import { html, render, useEffect, useErrorBoundary, useLayoutEffect, useState } from './preact.js';
 import { outage } from './api.js';
+import { useQuery } from './data.js';
 import * as live from './live.js';
 import { useValue } from './observable.js';
 import { Outage, begin as watchForOutages } from './outage.js';
@@ -18,7 +19,7 @@ import { person, plain } from './text.js';
 import { Button, Command, Failure, Icon, Loading, Notices, ignoreSecondClicks, useAction } from './ui.js';
 import { Agents, useAgentCount } from './agents.js';
 import { Cluster } from './cluster.js';
-import { Probes } from './probes.js';
+import { LAST_DAY, Probes } from './probes.js';
 import { Evidence } from './evidence.js';
 import { Exposures, useExposureCount } from './exposures.js';
 import { useHoldCount } from './holds.js';
@@ -55,9 +56,15 @@ const PAGES = [
   },
   { path: 'evidence', name: 'Evidence', icon: 'evidence', page: Evidence, roles: ['operator', 'auditor'] },
 ];
+/** The pages of optional features. `method` returns a feature's entries in `list`, and the event `after` announces a new entry. */
+const FEATURES = {
+  agents: { method: 'Tasks/List', list: 'tasks', after: 'EVENT_TASK_STARTED' },
+  probes: { method: 'Audit/Query', message: LAST_DAY, list: 'records', after: 'EVENT_PROBE_RESULT' },
+  standing: { method: 'Standing/ListScans', list: 'scans', after: 'EVENT_STANDING_SCANNED' },
+};
 /** Shows an existing request if the path has an ID, and otherwise the form for a new request. */
 const AnyRequest = ({ path, query }) =>
-  path[1] ? html`<${OneRequest} id=${path[1]} />` : html`<${Request} query=${query} />`;
+  path[1] ? html`<${OneRequest} id=${path[1]} />` : html`<${Request} key=${String(query)} query=${query} />`;
 
 function App() {
   const state = useValue(session.state),
@@ -105,6 +112,25 @@ function toContent(event) {
   document.querySelector('h1').focus();
 }
 
+/**
+ * Returns whether the user's roles put the page in the navigation. The page of an optional feature appears only if the cluster uses
+ * the feature, or if the query for its first entry has failed or is inconclusive.
+ */
+function useIsListed(me, page) {
+  const feature = FEATURES[page.path],
+    hasRole = !page.roles || session.hasRole(me, ...page.roles);
+  const [isUsed, setUsed] = useState(!feature);
+  const { response, error } = useQuery(
+    hasRole && !isUsed ? feature.method : null,
+    { ...feature?.message, page_size: 1 },
+    { after: [feature?.after] },
+  );
+  useEffect(() => {
+    if (response?.[feature.list]?.length > 0 || response?.next_page_token) setUsed(true);
+  }, [response]);
+  return hasRole && (isUsed || Boolean(error));
+}
+
 function Side({ me, at }) {
   const { waiting = [], reviews = [] } = useWaiting();
   const counts = {
@@ -120,11 +146,9 @@ function Side({ me, at }) {
       }),
     [me.name],
   );
+  // PAGES is constant, so every rendering calls the same hooks in the same order.
   const pages = PAGES.filter(
-    page =>
-      !page.roles ||
-      session.hasRole(me, ...page.roles) ||
-      (page.path === 'agents' && (counts.agents > 0 || at === 'agents')),
+    page => useIsListed(me, page) || (page.path in FEATURES && (counts[page.path] > 0 || at === page.path)),
   );
   return html`
     <header class="side">

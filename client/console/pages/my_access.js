@@ -2,6 +2,7 @@
 
 import { html, useState } from './preact.js';
 import { change } from './api.js';
+import { Applications, openButtons } from './applications.js';
 import { Connect } from './connect.js';
 import { useQuery, useGrants } from './data.js';
 import { useValue } from './observable.js';
@@ -35,7 +36,7 @@ const ENDS = [5, 6, 7, 8, 9, 10, 11]; // lapse.v1.EventType, from EVENT_EXPIRED 
 const isLive = grant => grant.state === 'ACTIVE' || grant.state === 'APPROVED';
 
 /** Merges each grant with its extensions. Returns [{grant: the last grant, extension: the pending request for an extension}]. */
-function accessesOf(grants) {
+export function accessesOf(grants) {
   const live = grants.filter(isLive),
     extended = new Set(live.map(grant => grant.extends));
   const extensions = new Map(
@@ -98,6 +99,7 @@ function Overview({ grants }) {
       <section><h2>Waiting for approval</h2>
         <ul class="cards">${firstWaiting.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} />`)}</ul>${moreWaiting}</section>`
     }
+    <${Applications} grants=${grants} />
     ${
       ended.length > 0 &&
       html`
@@ -107,7 +109,7 @@ function Overview({ grants }) {
 
 // ---- Current access
 
-function Access({ grant, extension }) {
+export function Access({ grant, extension }) {
   const [Open, setOpen] = useState(null); // The component of the open dialog, or null.
   const hasStarted = grant.state === 'ACTIVE';
   const mayExtend = hasStarted && !extension && !grant.break_glass && !grant.max_uses && !grant.parent;
@@ -124,7 +126,7 @@ function Access({ grant, extension }) {
       ${hasStarted && html`<${TimeBar} grant=${grant} />`}
       <${Reason} grant=${grant} />
       <div class="buttons">
-        ${hasStarted && html`<${Button} onClick=${() => setOpen(() => Connect)}>Connect<//>`}
+        ${hasStarted && (openButtons(grant) ?? html`<${Button} onClick=${() => setOpen(() => Connect)}>Connect<//>`)}
         ${mayExtend && html`<${Button} onClick=${() => setOpen(() => Extend)}>Extend<//>`}
         <${Button} kind="quiet" onClick=${() => setOpen(() => Finish)}>${hasStarted ? "I'm done" : 'Withdraw'}<//>
         ${extension && html`<span class="soft">${duration(extension.duration_ms)} extension is waiting for approval</span>`}
@@ -194,7 +196,7 @@ function Finish({ grant, onClose }) {
 
 // ---- Pending requests and ended grants
 
-function Waiting({ grant }) {
+export function Waiting({ grant }) {
   const [isConfirming, setConfirming] = useState(false);
   return html`
     <li class="card">

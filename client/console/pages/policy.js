@@ -22,7 +22,7 @@ export function covers(pattern, resource) {
   );
 }
 
-const overlaps = (a, b) => covers(a, b) || covers(b, a);
+export const overlaps = (a, b) => covers(a, b) || covers(b, a);
 
 const matches = (pattern, name) => (pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : pattern === name);
 

@@ -13,7 +13,7 @@ import { Badge, Command, Empty, Failure, Loading, PageHead } from './ui.js';
 const HOUR = 3600_000,
   HOURS = 24,
   STALE_MS = 2 * HOUR; // A probe reports every hour.
-const LAST_DAY = { filter: { types: [52], from_ms: -HOURS * HOUR } }; // lapse.v1.EVENT_PROBE_RESULT
+export const LAST_DAY = { filter: { types: [52], from_ms: -HOURS * HOUR } }; // lapse.v1.EVENT_PROBE_RESULT
 const LABELS = { open: 'failed', unknown: 'inconclusive', fine: 'passed', untested: 'not tested' };
 
 const sum = (reports, name) => reports.reduce((total, report) => total + (report[name] ?? 0), 0);

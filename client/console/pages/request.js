@@ -1,10 +1,11 @@
 // The request form. It uses the policies to show what the user may request, for how long, and which approvals are required.
 
-import { html, useEffect, useLayoutEffect, useState } from './preact.js';
+import { html, useEffect, useLayoutEffect, useRef, useState } from './preact.js';
 import { call, change, outage } from './api.js';
-import { useQuery } from './data.js';
+import { useGrants, useQuery } from './data.js';
+import { Access, Waiting, accessesOf } from './my_access.js';
 import { awaitsLogin, covers, predictRule, longest, rulesOf } from './policy.js';
-import { go, link } from './route.js';
+import { go, land, link } from './route.js';
 import { IN, findDraft, info, keepDraft, state } from './session.js';
 import { count, deciders, plain, shown } from './text.js';
 import { duration, moment, parseDuration } from './time.js';
@@ -15,8 +16,57 @@ const TIMES = [15, 30, 60, 120, 240, 480].map(minutes => minutes * MINUTE);
 const OTHER = 'other';
 const FEW = 12; // Maximum number of resources in the hint.
 const FIND_MS = 3000;
+const TYPING_MS = 500; // Pause in typing after which the form looks up the resource.
+const LIVE = ['PENDING', 'APPROVED', 'ACTIVE'];
 
+/** Shows the form. If the link names access that the user already has or has requested, it shows that grant first. */
 export function Request({ query }) {
+  const [wantsForm, setWantsForm] = useState(() => !query.get('resource'));
+  const subject = info.get().name;
+  const { grants, isComplete, error } = useGrants(
+    query.get('resource') ? { subject, states: LIVE } : null,
+    grant => grant.subject === subject && LIVE.includes(grant.state),
+  );
+  const existing = (grants ?? []).filter(
+    grant =>
+      covers(grant.resource, query.get('resource')) &&
+      splitActions(query.get('actions') ?? '').every(action => grant.actions.includes(action)),
+  );
+  const showsExisting = !wantsForm && existing.length > 0,
+    hasShownExisting = useRef(false);
+  useLayoutEffect(() => {
+    // The request was denied or has otherwise ended. "My access" shows the outcome, which an empty form would hide.
+    if (hasShownExisting.current && !showsExisting && !wantsForm) land('');
+    hasShownExisting.current = showsExisting;
+  }, [showsExisting]);
+  if (showsExisting) return html`<${Existing} grants=${existing} onAnother=${() => setWantsForm(true)} />`;
+  return html`<${NewRequest} query=${query} isReady=${wantsForm || isComplete || error} />`;
+}
+
+function Existing({ grants, onAnother }) {
+  const accesses = accessesOf(grants);
+  const pending = grants.filter(
+    grant => grant.state === 'PENDING' && !accesses.some(access => access.extension === grant),
+  );
+  const [title, lead] =
+    accesses.length > 0
+      ? ['Your request is approved', 'You already have a grant for this access.']
+      : [
+          'Your request is waiting for approval',
+          'You have already requested this access. This page updates automatically.',
+        ];
+  return html`
+    <${PageHead} title=${title} lead=${lead} />
+    <section class="first"><h2 class="visually-hidden">Your requests</h2>
+      <ul class="cards">
+        ${accesses.map(access => html`<${Access} key=${access.grant.id} ...${access} />`)}
+        ${pending.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} />`)}
+      </ul>
+      <div class="buttons"><${Button} onClick=${onAnother}>Create another request<//></div>
+    </section>`;
+}
+
+function NewRequest({ query, isReady }) {
   const { response, error } = useQuery(
     'Policies/List',
     { mine: true },
@@ -25,14 +75,16 @@ export function Request({ query }) {
   return html`
     <${PageHead} title="Request access" lead="Choose the shortest duration that you need. You can request an extension later." />
     <${Failure} error=${error} />
-    ${response ? html`<${Form} rules=${rulesOf(response.policies)} query=${query} />` : !error && html`<${Loading} />`}`;
+    ${response && isReady ? html`<${Form} rules=${rulesOf(response.policies)} query=${query} />` : !error && html`<${Loading} />`}`;
 }
 
-/** Returns the form's initial values: a draft that survived an expired login, or the values from a "Request again" link. */
+const splitActions = text => [...new Set(text.split(/[\s,]+/).filter(Boolean))];
+
+/** Returns the form's initial values: a draft that survived an expired login, or the values from a link. */
 const begin = query =>
   findDraft() ?? {
     resource: query.get('resource') ?? '',
-    actions: (query.get('actions') ?? '').split(',').filter(Boolean),
+    actions: splitActions(query.get('actions') ?? ''),
     subject: '',
     durationMs: 30 * MINUTE,
     justification: query.get('justification') ?? '',
@@ -56,6 +108,19 @@ async function findMissing({ resource, actions, emergency }) {
     found => found.message,
     () => null,
   );
+}
+
+/** Returns whether no enforcement point covers the resource. The result is false while the user is typing, and if the lookup fails. */
+function useIsUncovered({ resource, actions }) {
+  const typed = JSON.stringify({ resource: resource.trim(), actions });
+  const [settled, setSettled] = useState(typed);
+  useEffect(() => {
+    const timer = setTimeout(setSettled, TYPING_MS, typed);
+    return () => clearTimeout(timer);
+  }, [typed]);
+  const canLookUp = settled === typed && resource.trim() && actions.length > 0;
+  const { response } = useQuery(canLookUp ? 'Grants/FindOffer' : null, JSON.parse(settled));
+  return Boolean(canLookUp && response?.uncovered);
 }
 
 /**
@@ -104,6 +169,7 @@ function Form({ rules, query }) {
   // The warning that no enforcement point serves the request, as {what, message, isMeant}.
   const [missing, setMissing] = useState({});
   const isMissing = missing.what === what;
+  const isUncovered = useIsUncovered(request);
   const { run, busy, error } = useAction(async () => {
     const message = !(isMissing && missing.isMeant) && (await findMissing(request));
     return message ? setMissing({ what, message }) : submit(request, binds);
@@ -131,7 +197,7 @@ function Form({ rules, query }) {
           <a class="button quiet" href=${link('')}>Cancel</a>
         </div>
       </div>
-      <${Forecast} ...${forecast} request=${request} />
+      <${Forecast} ...${forecast} request=${request} isUncovered=${isUncovered} />
     </form>`;
 }
 
@@ -171,15 +237,21 @@ function What({ rules, offers, request, set }) {
 
 /** Shows the actions that enforcement points or rules name as buttons, or an input field if there are none. */
 function Actions({ known, chosen, onValue }) {
-  const label = 'Action';
-  if (known.length === 0) {
-    const typed = text => onValue(text.split(/[\s,]+/));
-    return html`<${Field} label=${label} required placeholder="read" value=${chosen.join(', ')} onValue=${typed} />`;
-  }
+  if (known.length === 0) return html`<${TypedActions} chosen=${chosen} onValue=${onValue} />`;
   const options = [...new Set([...known, ...chosen])].sort().map(action => [action, plain(action)]);
   const toggle = action =>
     onValue(chosen.includes(action) ? chosen.filter(each => each !== action) : [...chosen, action]);
-  return html`<${Choice} label=${label} options=${options} several isChosen=${action => chosen.includes(action)} onValue=${toggle} />`;
+  return html`<${Choice} label="Action" options=${options} several isChosen=${action => chosen.includes(action)} onValue=${toggle} />`;
+}
+
+/** The field keeps the text as it was typed, because the list of actions omits the separators. */
+function TypedActions({ chosen, onValue }) {
+  const [text, setText] = useState(chosen.join(', '));
+  const type = typed => {
+    setText(typed);
+    onValue(splitActions(typed));
+  };
+  return html`<${Field} label="Action" required placeholder="read" spellcheck="false" value=${text} onValue=${type} />`;
 }
 
 function HowLong({ rule, request, set }) {
@@ -237,7 +309,7 @@ const MISSING = {
 };
 
 /** Shows how the policies will treat the request. */
-const Forecast = ({ rule, denied, missing, quicker, request }) => html`
+const Forecast = ({ rule, denied, missing, quicker, request, isUncovered }) => html`
   <aside class="forecast ${request.resource ? '' : 'unasked'}" aria-live="polite" aria-label="Predicted decision">
     ${
       !request.resource
@@ -247,6 +319,11 @@ const Forecast = ({ rule, denied, missing, quicker, request }) => html`
           : !rule
             ? html`<h2>No policy allows this</h2><p class="soft">Request another resource, or fewer actions.</p>`
             : html`<${Allowed} rule=${rule} missing=${missing} quicker=${quicker} />`
+    }
+    ${
+      isUncovered &&
+      html`
+      <p class="warning"><b>No enforcement point covers this resource.</b> A grant might have no effect. Check the spelling of the resource.</p>`
     }
   </aside>`;
 

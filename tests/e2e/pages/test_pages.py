@@ -23,12 +23,13 @@ from connect import Connect
 from harness import LAPSE, LONG_LEASES, ROOT, eventually, grpc, messages, principal, refused
 from login_cluster import Issuer, LoginCluster, Person, alone
 from exposures import Exposures
+from forms import RequestForm
 from outages import Outages
 from point import Point
 from visitor import NARROW, WIDE, Visitor
 
 # unittest also runs these imported test classes.
-__all__ = ["Connect", "Exposures", "Outages", "Queue"]
+__all__ = ["Connect", "Exposures", "Outages", "Queue", "RequestForm"]
 
 MANY = {
     "policy": "many",
@@ -124,6 +125,7 @@ class Agents(Pages):
         }
         eventually("the gateway has the grants", lambda: grants | {other} <= gateway.grants.keys())
         operator = self.visitor(cluster, "operator")
+        operator.finds("AI agents")
         operator.go("revoke/lock")
         operator.types("User", "user:dev1")
         operator.sees("3 grants of their AI agents will be revoked")
@@ -396,12 +398,23 @@ class Access(Pages):
             in operator.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"),
         )
 
+    def test_the_menu_lists_a_feature_once_it_is_used(self):
+        cluster = self.cluster_of(1)
+        cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
+        auditor = self.visitor(cluster, "auditor")
+        auditor.sees("Exposures", "You have no access")
+        report = {"target": "orders", "kind": "postgresql", "resource": "db/prod/orders", "rounds": 1}
+        self.assertNotIn("Probes", auditor.text())
+        cluster.call("dev2", "Cluster", "ReportProbe", report=report)
+        auditor.sees("Probes")
+        self.assertNotRegex(auditor.text(), "AI agents|Standing access")
+
     def test_probes_page_lists_faults_first(self):
         cluster = self.cluster_of(1)
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
         tested = functools.partial(cluster.call, "dev2", "Cluster", "ReportProbe")
         oncall = self.visitor(cluster, "oncall")
-        oncall.press("Probes")
+        oncall.go("probes")
         oncall.sees("No probe results")
         tested(
             report={
@@ -445,10 +458,13 @@ class Access(Pages):
             )
 
         auditor = self.visitor(cluster, "auditor")
-        auditor.press("Standing access")
+        auditor.go("standing")
         auditor.sees("No proxy or provisioner has reported")
         scanned("billing", problem="could not look: PostgreSQL: connection refused")
         auditor.sees("Unknown", "could not look", "Last complete scan: never")
+        auditor.go("")
+        auditor.sees("You have no access")
+        auditor.press("Standing access")
         self.assertNotIn("Nothing unexpected", auditor.text())
         app = {"kind": "login", "account": "app", "detail": "may log in", "expected": True}
         scanned("stock", changes=[app])
