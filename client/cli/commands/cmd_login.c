@@ -15,6 +15,10 @@
 
 /* ---- logout */
 
+#define LOGOUT_NOTE                                                                                                    \
+    "Note: sudo and ssh do not depend on logins, and the session cookie of a web gateway such as oauth2-proxy "        \
+    "remains valid. To deny access there too, use `lapse lock subject`.\n"
+
 struct ending {
     struct cli *cli;
     unsigned n;
@@ -61,6 +65,8 @@ static int log_out_issuer(struct cli *cli)
                          cli_text(cli, "issuer"));
         return cli_fail(&error);
     }
+    if (cli_output(cli) == CLI_TABLE)
+        fputs(LOGOUT_NOTE, stderr);
     if (cli_output(cli) == CLI_JSON)
         output_json_line(cli->out, json_pack("{s:s, s:i}", "issuer", cli_text(cli, "issuer"), "logins", (int)ending.n));
     else
@@ -103,8 +109,7 @@ static int cmd_logout(struct cli *cli)
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_TABLE)
-        fputs("Note: sudo and ssh do not depend on logins. To deny access there too, use `lapse lock subject`.\n",
-              stderr);
+        fputs(LOGOUT_NOTE, stderr);
     return outcome_report_change(&outcome, target, "is logged out", &done);
 }
 
@@ -256,10 +261,14 @@ const struct cli_command command_logout = {
     .operands = "[PRINCIPAL]",
     .operands_max = 1,
     .summary = "invalidate logins immediately, on all machines",
-    .details = "Invalidates your own logins. Operators can also log out other users. The keys of those logins and the "
-               "tokens that they obtained are rejected from then on, and their connections are closed. Grants remain "
-               "valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`. "
-               "A logout has no effect on access that uses no certificate, such as sudo and ssh.",
+    .details =
+        "Invalidates your own logins. Operators can also log out other users. The keys of those logins and the "
+        "tokens that they obtained are rejected from then on, and their connections are closed. Grants remain "
+        "valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`.\n\n"
+        "A logout has no effect on access that uses no certificate, such as sudo, ssh and web applications. "
+        "The session cookie of a gateway such as oauth2-proxy remains valid, and its holder can use all of the "
+        "user's current and future grants there. Keep the user locked until the cookie has expired, or replace "
+        "the gateway's cookie secret.",
     .flags = logout_flags,
     .examples = logout_examples,
     .run = cmd_logout,
