@@ -599,6 +599,18 @@ action.* = write
         self.assertEqual(fetch_as("dev2", "/bound"), 403)
         self.assertEqual(self.through(self.nginx_port, "/bound")[0], 403, "a password is not the certificate")
 
+    def test_nginx_passes_no_user_name_whose_password_it_has_not_checked(self):
+        self.grant("web/unchecked")
+        self.assertEqual(self.through(self.nginx_port, "/unchecked")[0], 200)
+        port = free_ports(1)[0]
+        site = self.shipped_nginx_site(f"127.0.0.1:{self.http_port}", port)
+        login = "auth_request /login; location = /login { return 401; }"
+        config = self.write_nginx(site.replace("auth_basic $lapse_realm;", login), "edited")
+        nginx = Process("edited", self.dir, "/usr/sbin/nginx", "-p", self.dir, "-e", "stderr", "-c", config).start()
+        self.addCleanup(nginx.stop)
+        status = eventually("nginx responds", lambda: fetch(port, "/unchecked", user("dev1", "wrong"))[0])
+        self.assertEqual(status, 401)
+
     def test_a_reload_of_nginx_admits_no_revoked_user(self):
         grant = self.grant("web/reload")
         self.assertEqual(self.through(self.nginx_port, "/reload")[0], 200)
