@@ -164,6 +164,45 @@ class DocumentsTest(unittest.TestCase):
         reader.does("scripts/dev-cluster stop")
         reader.is_through()
 
+    @unittest.skipUnless(os.path.exists("/usr/sbin/nginx"), "nginx is not installed")
+    def test_the_first_protected_nginx_request_needs_at_most_eight_commands(self):
+        reader = Reader(self, "docs/getting-started/nginx.md", nodes=3)
+        self.assertLess([command.split()[0] for command in reader.commands].index("curl"), 8)
+        first = int(reader.env["LAPSE_PORT"])
+        ports = {"7400": first, "7410": first + 10, "7420": first + 20}
+        ports |= zip(("7480", "8080", "8081"), free_ports(3))
+
+        def with_free_ports(text):
+            return re.sub(rf"\b({'|'.join(ports)})\b", lambda port: str(ports[port[0]]), text)
+
+        reader.commands = [with_free_ports(command).removesuffix(" &") for command in reader.commands]
+        for file in *ROOT.glob("docs/examples/nginx/*"), ROOT / "dist/nginx/lapse.conf":
+            copy = reader.work / file.relative_to(ROOT)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            copy.write_text(with_free_ports(file.read_text()))
+        (reader.work / "run").mkdir()
+        links = {"scripts": ROOT / "scripts", "build": harness.BUILD, "run/quickstart": reader.dir / "cluster"}
+        for name, target in links.items():
+            (reader.work / name).symlink_to(target)
+
+        reader.take("sudo apt-get install")
+        reader.begins("build/client/lapse agent")
+        reader.does("sed")
+        reader.begins("/usr/sbin/nginx")
+        reader.values |= {
+            "no_proxy": "127.0.0.1",
+            "BASH_FUNC_lapse_as%%": reader.take("lapse_as()").removeprefix("lapse_as"),
+        }
+        reader.values["GRANT"] = reader.shell("operator", reader.take("GRANT=") + "; echo $GRANT").split()[-1]
+        reader.does("lapse_as oncall approve")
+        curl = reader.take("curl")
+        eventually("nginx admits dev1", lambda: "the reports, for dev1" in reader.shell("dev1", curl, code=None))
+        self.assertIn("(NO_GRANT)", reader.shell("dev2", curl.replace("dev1", "dev2")))
+        can_close = harness.run("capsh", "--has-p=cap_net_admin", check=False).returncode == 0
+        reader.does("lapse_as operator revoke", code=0 if can_close else 7)
+        self.assertIn("(NO_GRANT)", reader.does("curl"))
+        reader.is_through()
+
     def test_request_access(self):
         reader = Reader(self, "docs/guides/request-access.md")
         point, orders = reader.point(), ("user:dev1", "db/prod/orders", "read")
@@ -652,7 +691,7 @@ class DocumentsTest(unittest.TestCase):
             for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
             if any(re.search(r"^lapse ", block, re.M) for block in documents.blocks(str(path.relative_to(ROOT)), "sh"))
         }
-        self.assertEqual(has, reported)
+        self.assertEqual(has, reported - {"docs/getting-started/nginx.md"})  # Its commands begin with a path.
 
 
 if __name__ == "__main__":
