@@ -80,6 +80,8 @@ install_data('../dist/haproxy/lapse.lua', install_dir: get_option('datadir') / '
 install_data('../dist/nginx/lapse.conf', '../dist/nginx/console.conf', '../dist/haproxy/lapse.cfg', install_dir: get_option('datadir') / 'doc/lapse/examples',
   rename: ['nginx.conf', 'nginx-console.conf', 'haproxy.cfg'])
 install_data('../dist/caddy/Caddyfile', install_dir: get_option('datadir') / 'doc/lapse/examples')
+install_data('../dist/oauth2-proxy/Caddyfile', '../dist/oauth2-proxy/nginx.conf', '../dist/oauth2-proxy/oauth2-proxy.cfg',
+  install_dir: get_option('datadir') / 'doc/lapse/examples/oauth2-proxy')
 install_data('../dist/traefik/lapse.yml', '../dist/traefik/traefik.yml', install_dir: get_option('datadir') / 'doc/lapse/examples/traefik')
 install_data('../dist/policies/production.yaml', '../dist/policies/production-tests.yaml', '../dist/policies/agents.yaml',
   '../dist/policies/agents-tests.yaml', install_dir: get_option('datadir') / 'doc/lapse/examples/policies')

@@ -100,14 +100,13 @@ class SharedConsole(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.issuer = cls.enterClassContext(Issuer())
         cls.cluster = cls.enterClassContext(LoginCluster(**cls.cluster_options))
+        cls.http_port, cls.https_port = free_ports(2)
+        cls.url = f"https://localhost:{cls.https_port}"
+        cls.issuer = cls.start_issuer()
         cls.cluster.apply_issuer(cls.issuer, **cls.lifetimes)
         cls.cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         cls.cluster.said("operator", "cluster", "roles", "set", "group:dba", "approver", "--yes")
-        cls.http_port, cls.https_port = free_ports(2)
-        cls.url = f"https://localhost:{cls.https_port}"
-        cls.issuer.redirects = {f"{cls.url}/"}
         cls.cluster.pki.issue("web", "web/console", ["localhost"])
         certificate, key, ca = cls.cluster.pki.files("web")
         cls.tls = ssl.create_default_context(cafile=ca)
@@ -138,6 +137,12 @@ class SharedConsole(unittest.TestCase):
         cls.files.mkdir(mode=0o700)
         cls.console = cls.start_console()
         cls.addClassCleanup(lambda: cls.console.stop())
+
+    @classmethod
+    def start_issuer(cls):
+        issuer = cls.enterClassContext(Issuer())
+        issuer.redirects = {f"{cls.url}/"}
+        return issuer
 
     @classmethod
     def is_open(cls):

@@ -14,12 +14,15 @@ SERVER = pathlib.Path(__file__).with_name("server.mjs")
 
 
 class OidcProvider(Process):
-    def __init__(self, directory):
+    def __init__(self, directory, clients=()):
+        """`clients` replaces the default registration, which is for `lapse login`."""
         port, self.file, self.people = free_ports(1)[0], directory / "people.json", {}
         self.url, self.client_id = f"http://127.0.0.1:{port}", "lapse"
         home = pathlib.Path(os.environ["LAPSE_OIDC_PROVIDER"])
         # Node.js resolves packages relative to the script.
-        super().__init__("oidc-provider", directory, "node", shutil.copy(SERVER, home), port, self.file)
+        super().__init__(
+            "oidc-provider", directory, "node", shutil.copy(SERVER, home), port, self.file, json.dumps(clients)
+        )
 
     def __enter__(self):
         self.write()
@@ -44,8 +47,8 @@ class OidcProvider(Process):
         new.write_text(json.dumps(self.people))
         new.rename(self.file)
 
-    def put_person(self, name, groups):
-        self.people[name] = {"preferred_username": name, "groups": groups}
+    def put_person(self, name, groups, **claims):
+        self.people[name] = {"preferred_username": name, "groups": groups} | claims
         self.write()
 
     change_groups = put_person

@@ -1,0 +1,133 @@
+"""Runs oauth2-proxy, a web server and its agent with the configurations in dist/oauth2-proxy/."""
+
+import base64
+import hashlib
+
+import documents
+import harness
+from harness import eventually, free_ports
+from proxies import Process, fetch, shipped, write_nginx
+from reverse_proxies import ReverseProxy
+
+GUIDE = "docs/guides/web-applications.md"
+HOST = "127.0.0.2"  # Browsers share cookies among the ports of a host, so the application has its own address.
+
+
+class Gateway(ReverseProxy):
+    """With a `site`, the gateway is configured as in the guide. `site` has the attributes `issuer`, `url` (of the
+    console) and `gateway_port`.
+
+    Without a site, the gateway suits the conformance suite: it has no TLS, and oauth2-proxy accepts dev1's password."""
+
+    def __init__(self, cluster, application_port, site=None):
+        self.site, self.application_port, self.login_port = site, application_port, free_ports(1)[0]
+        super().__init__(cluster, application_port)
+        self.create_cookie_secret()
+        self.login = Process("oauth2-proxy", self.dir, "oauth2-proxy", *self.configure_login())
+
+    def __enter__(self):
+        self.start_login()
+        return super().__enter__()
+
+    def __exit__(self, *_):
+        super().__exit__()
+        self.login.stop()
+
+    def start_login(self):
+        def is_ready():
+            assert self.login.process.poll() is None, self.login.log()
+            return fetch(self.login_port, "/ping")[0] == 200
+
+        self.login.start()
+        eventually("oauth2-proxy is ready", is_ready)
+
+    def wait_ready(self):
+        if self.site is None:
+            return super().wait_ready()
+
+        def is_ready():
+            for process in self.proxy, self.agent:
+                assert process.process.poll() is None, process.log()[-3000:]
+            listening = harness.run("ss", "-Hltn", f"sport = :{self.site.gateway_port}").stdout
+            return listening and fetch(self.agent_port, "/readyz")[0] == 200
+
+        return eventually(f"{self.name} is ready", is_ready)
+
+    def create_cookie_secret(self):
+        command = next(documents.commands(documents.block(GUIDE, "cookie-secret")))
+        harness.run("bash", "-c", command.replace("/etc/oauth2-proxy", str(self.dir)))
+
+    def configure_login(self):
+        self.write("client-secret", "secret")
+        changes = {"/etc/oauth2-proxy": str(self.dir), "127.0.0.1:4180": f"127.0.0.1:{self.login_port}"}
+        if self.site:
+            changes["https://login.corp.example"] = self.site.issuer.url
+            changes["prometheus.example.org"] = f"{HOST}:{self.site.gateway_port}"
+        config = self.write("oauth2-proxy.cfg", shipped("dist/oauth2-proxy/oauth2-proxy.cfg", changes))
+        if self.site:
+            return "--config", config
+        users = self.write("users", "dev1:{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
+        return (
+            *("--config", config, "--email-domain=*", "--skip-oidc-discovery"),
+            *(f"--{name}-url=http://127.0.0.1:1/" for name in ("login", "redeem", "oidc-jwks")),
+            *("--htpasswd-file", users, "--htpasswd-user-group=true", "--prefer-email-to-user"),
+        )
+
+    def agent_settings(self):
+        text = super().agent_settings()
+        if self.site is None:
+            return text.replace("ports = 443", f"ports = {self.port}, {self.h2_port}")
+        text = text.replace("https://console.example.org", self.site.url)
+        text = text.replace("ports = 443", f"ports = {self.site.gateway_port}")
+        # The first matching map applies, so this one takes precedence over the map of the conformance suite.
+        return f"{text}\n[point]\nscope = web/prometheus\n{documents.block(GUIDE, '[map ')}"
+
+    def edit_site(self, changes):
+        addresses = {
+            "127.0.0.1:4180": f"127.0.0.1:{self.login_port}",
+            "127.0.0.1:9090": f"127.0.0.1:{self.application_port}",
+        }
+        return shipped(self.file, addresses | changes)
+
+
+class Nginx(Gateway):
+    name, program, minimum_version, file = "nginx", "/usr/sbin/nginx", (1, 22), "dist/oauth2-proxy/nginx.conf"
+
+    def configure(self):
+        certificate, key, _ = self.cluster.pki.files("gateway" if self.site else "node1")
+        listen = (
+            f"listen {HOST}:{self.site.gateway_port} ssl http2;"
+            if self.site
+            else f"listen 127.0.0.1:{self.port}; listen 127.0.0.1:{self.h2_port} http2;"
+        )
+        site = self.edit_site(
+            {
+                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}",
+                "listen 443 ssl http2;": listen,
+                "/etc/nginx/prometheus.pem": str(certificate),
+                "/etc/nginx/prometheus.key": str(key),
+            }
+        )
+        return "-p", self.dir, "-e", "stderr", "-c", write_nginx(self.dir, site)
+
+
+class Caddy(Gateway):
+    name, program, minimum_version, file = "caddy", "caddy", (2, 11), "dist/oauth2-proxy/Caddyfile"
+
+    def configure(self):
+        self.h2_port = self.port
+        certificate, key, _ = self.cluster.pki.files("gateway")
+        address = (
+            f"https://{HOST}:{self.site.gateway_port} {{\n\tbind {HOST}\n\ttls {certificate} {key}"
+            if self.site
+            else f"http://:{self.port} {{\n\tbind 127.0.0.1"
+        )
+        site = self.edit_site(
+            {
+                "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
+                "https://prometheus.example.org {": address,
+                "protocols h1 h2": "protocols h1 h2 h2c",
+                "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
+            }
+        )
+        return "run", "--config", self.write("Caddyfile", site)

@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# Usage: tests/e2e/gateway/run.sh [TEST...]
+#
+# Tests the examples in dist/oauth2-proxy/ with nginx and Caddy, npm's oidc-provider, Prometheus and Chromium. Debian has neither oauth2-proxy nor a
+# current Caddy, so they are taken from PATH. The script uses the output of scripts/build, and installs the other dependencies from the network.
+# TEST is, for example, WithNginx or CaddyConformance. With LAPSE_PICTURES=DIR, it saves screenshots of each page in DIR.
+set -euo pipefail
+. "$(dirname "$0")/../../../scripts/lib.sh"
+
+case ${1:-} in
+--help | -h) usage; exit 0 ;;
+esac
+build=${LAPSE_BUILD:-$root/build}
+[ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build has no Lapse; build it: scripts/build"
+command -v oauth2-proxy >/dev/null || { echo "skipped: requires oauth2-proxy on PATH"; exit 77; }
+
+wanted=(chromium chromium-driver fonts-dejavu-core prometheus python3-selenium python3-jwcrypto)
+command -v npm >/dev/null || wanted+=(nodejs npm)
+install_missing "${wanted[@]}"
+
+npm_fetch "$build" axe-core axe-core@4
+npm_fetch "$build" oidc-provider oidc-provider@8
+export LAPSE_BUILD=$build LAPSE_AXE=$build/axe-core/node_modules/axe-core/axe.min.js LAPSE_OIDC_PROVIDER=$build/oidc-provider
+exec /usr/bin/python3 "$root/tests/e2e/gateway/test_gateway.py" "$@"
