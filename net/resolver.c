@@ -8,7 +8,6 @@
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/file.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -291,21 +290,16 @@ static lapse_result save_file(const char *directory, struct lapse_error *error)
     (void)mkdir(dirname(path), 0700);
     (void)mkdir(directory, 0700);
     (void)snprintf(path, sizeof path, "%s/" RESOLVER_FILE_NAME ".lock", directory);
-    const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    lapse_result result;
-    if (fd >= 0 && flock(fd, LOCK_EX) == 0) {
-        struct buf text;
-        buf_init(&text, LIMIT_RESOLVER_NAMES * LINE_SIZE);
-        format_file(&text);
-        *strrchr(path, '.') = '\0';
-        result = replace_file(path, buf_slice(&text), error);
-        buf_free(&text);
-        (void)flock(fd, LOCK_UN); /* Unlock explicitly, because a forked child may share the descriptor. */
-    } else {
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot lock %s: %s", path, strerror(errno));
-    }
-    if (fd >= 0)
-        (void)close(fd);
+    const int lock = file_lock(path, true);
+    if (lock < 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot lock %s: %s", path, strerror(errno));
+    struct buf text;
+    buf_init(&text, LIMIT_RESOLVER_NAMES * LINE_SIZE);
+    format_file(&text);
+    *strrchr(path, '.') = '\0';
+    lapse_result result = replace_file(path, buf_slice(&text), (struct replace_options){0}, error);
+    buf_free(&text);
+    file_unlock(lock);
     return result;
 }
 

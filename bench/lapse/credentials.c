@@ -56,7 +56,7 @@ static lapse_result copy_file(const char *from, const char *to, struct lapse_err
     struct buf bytes;
     lapse_result result = pem_file_read(from, false, &bytes, error);
     if (lapse_is_ok(result)) {
-        result = replace_file(to, buf_slice(&bytes), error);
+        result = replace_file(to, buf_slice(&bytes), (struct replace_options){0}, error);
         OPENSSL_cleanse(bytes.data, bytes.len);
     }
     buf_free(&bytes);

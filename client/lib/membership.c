@@ -7,14 +7,12 @@
  *   end */
 #include "client/lib/membership.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/check.h"
+#include "base/replace_file.h"
 #include "client/lib/codec.h"
 #include "client/rpc.h"
 
@@ -97,11 +95,18 @@ static void add_removed(struct membership *membership, uint64_t id)
     membership->removed[membership->n_removed++] = id;
 }
 
+/* Returns whether `other` is an older configuration of the cluster that `known` describes. */
+static bool is_outdated(const struct membership *known, const struct membership *other)
+{
+    return strcmp(known->cluster, other->cluster) == 0 &&
+           (other->epoch == known->epoch ? other->index < known->index : other->epoch < known->epoch);
+}
+
 bool membership_update(struct membership *known, const struct membership *received)
 {
     const bool is_same_cluster = strcmp(known->cluster, received->cluster) == 0;
     const bool is_same_epoch = is_same_cluster && known->epoch == received->epoch;
-    if (is_same_epoch ? received->index < known->index : is_same_cluster && received->epoch < known->epoch)
+    if (is_outdated(known, received))
         return false;
     struct membership next = *received;
     bool has_changed = !membership_agrees(known, received);
@@ -164,22 +169,36 @@ static const char *or_dash(const char *word)
     return word[0] == '\0' ? "-" : word;
 }
 
+static void write_membership(const char *path, const struct membership *membership)
+{
+    char *text = NULL;
+    size_t len = 0;
+    FILE *file = open_memstream(&text, &len);
+    CHECK(file != NULL);
+    fprintf(file, HEADER " %s %" PRIu64 " %" PRIu64 "\nseeds %" PRIx64 "\n", membership->cluster, membership->epoch,
+            membership->index, membership->seeds_hash);
+    for (const struct membership_node *node = membership->nodes; node < membership->nodes + membership->n_nodes; node++)
+        fprintf(file, "member %" PRIu64 " %s %s\n", node->id, or_dash(node->endpoint), or_dash(node->seed));
+    for (uint32_t i = 0; i < membership->n_removed; i++)
+        fprintf(file, "removed %" PRIu64 "\n", membership->removed[i]);
+    fputs("end\n", file);
+    CHECK(fclose(file) == 0);
+    (void)replace_file(path, slice_of(text, len), (struct replace_options){.skips_sync = true}, NULL).code;
+    free(text);
+}
+
 void membership_save(const char *path, const struct membership *membership)
 {
-    char temporary[PATH_MAX];
-    if (snprintf(temporary, sizeof temporary, "%s.XXXXXX", path) >= (int)sizeof temporary)
-        return;
-    const int fd = mkostemp(temporary, O_CLOEXEC);
-    if (fd < 0)
-        return;
-    bool is_written = dprintf(fd, HEADER " %s %" PRIu64 " %" PRIu64 "\nseeds %" PRIx64 "\n", membership->cluster,
-                              membership->epoch, membership->index, membership->seeds_hash) > 0;
-    for (const struct membership_node *node = membership->nodes; node < membership->nodes + membership->n_nodes; node++)
-        is_written = is_written && dprintf(fd, "member %" PRIu64 " %s %s\n", node->id, or_dash(node->endpoint),
-                                           or_dash(node->seed)) > 0;
-    for (uint32_t i = 0; i < membership->n_removed; i++)
-        is_written = is_written && dprintf(fd, "removed %" PRIu64 "\n", membership->removed[i]) > 0;
-    is_written = is_written && dprintf(fd, "end\n") > 0;
-    if (close(fd) != 0 || !is_written || rename(temporary, path) != 0)
-        (void)unlink(temporary);
+    struct membership stored;
+    const int lock = file_lock(path, true);
+    membership_load(path, &stored);
+    if (!is_outdated(&stored, membership)) {
+        struct membership merged = *membership;
+        const bool is_same_epoch = strcmp(stored.cluster, merged.cluster) == 0 && stored.epoch == merged.epoch;
+        for (uint32_t i = 0; is_same_epoch && i < stored.n_removed; i++)
+            if (!membership_is_removed(&merged, stored.removed[i]))
+                add_removed(&merged, stored.removed[i]);
+        write_membership(path, &merged);
+    }
+    file_unlock(lock);
 }

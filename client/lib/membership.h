@@ -47,8 +47,9 @@ bool membership_update(struct membership *known, const struct membership *receiv
 
 /* Reads the file. If it is missing or damaged, the membership is unknown. */
 void membership_load(const char *path, struct membership *membership);
-/* Replaces the file atomically; several processes may do so at once. It does not wait for the disk, and ignores errors,
- * because a client without the file starts from its configured endpoints. */
+/* Replaces the file atomically, unless another process has stored a newer configuration. Nodes that the file lists as
+ * removed stay in that list. It does not wait for the disk, and ignores errors, because a client without the file
+ * starts from its configured endpoints. */
 void membership_save(const char *path, const struct membership *membership);
 
 #endif

@@ -10,6 +10,8 @@
 #include <openssl/pem.h>
 #include <openssl/pkcs12.h>
 
+#include "base/replace_file.h"
+
 /* With these scrypt parameters, each guess at a passphrase costs five passes over 16 MiB. The memory cost cannot be
  * doubled, because OpenSSL refuses to read keys that need 32 MiB. */
 #define SCRYPT_N 16384
@@ -33,22 +35,6 @@ lapse_result pki_file_path(const char *dir, const char *name, const char *suffix
     return lapse_ok();
 }
 
-static lapse_result write_all(int fd, const char *path, const char *data, size_t len, struct lapse_error *error)
-{
-    while (len > 0) {
-        ssize_t n = write(fd, data, len);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0)
-            return lapse_fail(error, LAPSE_INTERNAL, "cannot write %s: %s", path, strerror(errno));
-        data += n;
-        len -= (size_t)n;
-    }
-    if (fsync(fd) != 0)
-        return lapse_fail(error, LAPSE_INTERNAL, "cannot sync %s: %s", path, strerror(errno));
-    return lapse_ok();
-}
-
 lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lapse_error *error)
 {
     char *data = NULL;
@@ -58,11 +44,24 @@ lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lap
         return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s already exists; move it away or choose another name", path);
     if (fd < 0)
         return lapse_fail(error, LAPSE_INTERNAL, "cannot create %s: %s", path, strerror(errno));
-    lapse_result result = write_all(fd, path, data, (size_t)len, error);
+    lapse_result result = file_write_all(fd, slice_of(data, (size_t)len)) && fsync(fd) == 0
+                              ? lapse_ok()
+                              : lapse_fail(error, LAPSE_INTERNAL, "cannot write %s: %s", path, strerror(errno));
     (void)close(fd);
     if (!lapse_is_ok(result))
         (void)unlink(path);
     return result;
+}
+
+lapse_result pki_file_replace(const char *path, BIO *bio, struct lapse_error *error)
+{
+    const struct replace_options options = {.mode = 0644, .follows_link = true};
+    struct lapse_error cause;
+    char *data = NULL;
+    const long len = BIO_get_mem_data(bio, &data);
+    if (!lapse_is_ok(replace_file(path, slice_of(data, (size_t)len), options, &cause)))
+        return lapse_fail(error, LAPSE_INTERNAL, "%s", cause.message);
+    return lapse_ok();
 }
 
 /* Writes PKCS #8 with scrypt, because OpenSSL's default of 2,048 PBKDF2 rounds barely slows a brute-force attack. */

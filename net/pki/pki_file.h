@@ -1,5 +1,4 @@
-/* Creates key and certificate files for `lapse pki`. Files are synced to disk, and existing files are never
- * overwritten. */
+/* Creates key and certificate files for `lapse pki`. Files are synced to disk. */
 #ifndef LAPSE_NET_PKI_PKI_FILE_H
 #define LAPSE_NET_PKI_PKI_FILE_H
 
@@ -20,6 +19,9 @@ lapse_result pki_file_path(const char *dir, const char *name, const char *suffix
 /* Creates `path` with the contents of `bio`. Returns ALREADY_EXISTS if the file exists. On an I/O error, it removes the
  * partial file and returns INTERNAL. */
 lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lapse_error *error) LAPSE_MUST_USE;
+/* Atomically creates or replaces a file that all users may read. If `path` is a symbolic link, its target is replaced,
+ * because that is the file that other readers use. Returns INTERNAL on an I/O error. */
+lapse_result pki_file_replace(const char *path, BIO *bio, struct lapse_error *error) LAPSE_MUST_USE;
 /* Like pki_file_create, but writes a private key with mode 0600. The key is encrypted unless `passphrase` is NULL. */
 lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphrase,
                            struct lapse_error *error) LAPSE_MUST_USE;

@@ -1,17 +1,15 @@
 /* Implements pki_revoke. The certificate revocation list (CRL) is stored with the CA certificate in DIR/ca.pem. Every
  * host that trusts the CA therefore has the CRL, and only one file must be distributed. The login CA's CRL, which
  * revokes login signers, is stored in the same file. */
-#include <limits.h>
-#include <stdlib.h>
-#include <stdio.h>
+#include <errno.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include "base/replace_file.h"
 #include "net/pki/pki.h"
 #include "net/pki/pki_authority.h"
 #include "net/pki/pki_file.h"
@@ -127,24 +125,13 @@ static bool write_ca_file(BIO *bio, const struct pki_authority *authority, X509_
     return done;
 }
 
-/* Replaces the CA file atomically, because a partial file would contain no trust anchor. If it is a symbolic link, its
- * target is replaced, because that is the file that other readers use. */
 static lapse_result replace_ca_file(const char *path, const struct pki_authority *authority, X509_CRL *list,
                                     STACK_OF(X509_INFO) * all, struct lapse_error *error)
 {
-    char target[PATH_MAX], temporary[PATH_MAX + 4];
-    lapse_result result;
-    if (realpath(path, target) != NULL)
-        path = target;
     BIO *bio = BIO_new(BIO_s_mem());
-    (void)snprintf(temporary, sizeof temporary, "%s.new", path);
-    (void)unlink(temporary);
-    if (bio == NULL || !write_ca_file(bio, authority, list, all))
-        result = pki_failed(error, "cannot encode the certificate revocation list");
-    else
-        result = pki_file_create(temporary, 0644, bio, error);
-    if (lapse_is_ok(result) && rename(temporary, path) != 0)
-        result = lapse_fail(error, LAPSE_INTERNAL, "cannot write %s", path);
+    lapse_result result = bio != NULL && write_ca_file(bio, authority, list, all)
+                              ? pki_file_replace(path, bio, error)
+                              : pki_failed(error, "cannot encode the certificate revocation list");
     BIO_free(bio);
     return result;
 }
@@ -179,8 +166,13 @@ lapse_result pki_revoke(const char *dir, const char *path, const char *passphras
     lapse_result result = pki_authority_load(dir, kind, passphrase, &authority, error);
     if (lapse_is_ok(result))
         result = pki_file_path(dir, "ca", ".pem", ca, error);
+    /* Lock only now, so that a prompt for the passphrase does not block other commands. */
+    const int lock = lapse_is_ok(result) ? file_lock(ca, false) : 0;
+    if (lock < 0)
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot lock %s: %s", ca, strerror(errno));
     if (lapse_is_ok(result))
         result = revoke_in(ca, &authority, certificate, path, error);
+    file_unlock(lock);
     pki_authority_release(&authority);
     X509_free(certificate);
     return result;

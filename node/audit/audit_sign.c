@@ -1,7 +1,6 @@
 #include "node/audit/audit_sign.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -14,6 +13,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/private_file.h"
+#include "base/replace_file.h"
 #include "base/wire.h"
 #include "proto/lapse/v1/audit.pb.h"
 
@@ -41,26 +41,16 @@ static lapse_result adopt_key(EVP_PKEY *pair, const char *path, struct audit_key
     return lapse_ok();
 }
 
-/* Writes a file atomically: to a temporary file, which is synced and renamed. An existing temporary file is removed
- * first, because its mode may be wrong. */
 static lapse_result write_pem(const char *path, mode_t mode, EVP_PKEY *pair, bool is_private, struct lapse_error *error)
 {
-    char temporary[1024];
-    (void)snprintf(temporary, sizeof temporary, "%s.new", path);
-    (void)unlink(temporary);
-    int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
-    FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
-    if (file == NULL)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", temporary, strerror(errno));
-    int written =
-        is_private ? PEM_write_PrivateKey(file, pair, NULL, NULL, 0, NULL, NULL) : PEM_write_PUBKEY(file, pair);
-    bool done = written == 1 && fflush(file) == 0 && fsync(fd) == 0;
-    done = fclose(file) == 0 && done;
-    if (!done || rename(temporary, path) != 0) {
-        (void)unlink(temporary);
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
-    }
-    return lapse_ok();
+    char *pem = NULL;
+    BIO *bio = BIO_new(BIO_s_secmem()); /* This kind of BIO erases the key when it is freed. */
+    CHECK(bio != NULL && (is_private ? PEM_write_bio_PrivateKey(bio, pair, NULL, NULL, 0, NULL, NULL)
+                                     : PEM_write_bio_PUBKEY(bio, pair)) == 1);
+    const long len = BIO_get_mem_data(bio, &pem);
+    lapse_result result = replace_file(path, slice_of(pem, (size_t)len), (struct replace_options){.mode = mode}, error);
+    BIO_free(bio);
+    return result;
 }
 
 static lapse_result generate_key(const char *path, EVP_PKEY **pair, struct lapse_error *error)

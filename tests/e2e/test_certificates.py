@@ -1,11 +1,14 @@
 #!/usr/bin/python3
 """Tests the expiry and renewal of certificates in a running cluster. Renewal needs no signal, and nodes warn before
 expiry."""
+import concurrent.futures
 import json
 import os
+import pathlib
 import shutil
 import socket
 import ssl
+import tempfile
 import unittest
 import unittest.mock
 
@@ -84,6 +87,30 @@ class Secrets:
             shutil.copy(self.cluster.pki.dir / name, fresh / name)
         (self.dir / "..new").symlink_to(fresh.name)
         os.replace(self.dir / "..new", self.dir / "..data")
+
+
+class CaFiles(unittest.TestCase):
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.pki("init", "--domain", "example.org")
+
+    def pki(self, *args):
+        run(LAPSE, "pki", *args, "--dir", self.dir)
+
+    def verify(self, name, *options):
+        done = run("openssl", "verify", *options, self.dir / f"{name}.pem", check=False)
+        return done.stdout + done.stderr
+
+    def test_concurrent_revocations_are_all_kept(self):
+        names = [f"dev{n}" for n in range(12)]
+        for name in *names, "bystander":
+            self.pki("issue", f"user/{name}")
+        with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+            list(pool.map(lambda name: self.pki("revoke", self.dir / f"{name}.pem"), names))
+        options = "-crl_check", "-CAfile", self.dir / "ca.pem"
+        for name in names:
+            self.assertIn("certificate revoked", self.verify(name, *options))
+        self.assertIn(": OK", self.verify("bystander", *options))
 
 
 class Renewal(unittest.TestCase):

@@ -2,6 +2,7 @@
 """Tests `lapse cluster plan`, and the steps of its run.sh that need no other machine. tests/machines/test_first_day.sh
 covers the other steps."""
 
+import concurrent.futures
 import os
 import pathlib
 import re
@@ -50,6 +51,14 @@ class Plan(unittest.TestCase):
             self.dir / "run.sh",
             *(self.dir / part / "install.sh" for part in ("node1", "backup", "orders-db")),
         )
+
+    def test_concurrent_changes_of_a_plan_are_all_kept(self):
+        self.plan(*HOSTS)
+        hosts = [f"lapse{n}.example.org" for n in range(4, 10)]
+        with concurrent.futures.ThreadPoolExecutor(len(hosts)) as pool:
+            list(pool.map(lambda host: self.plan("--add", host), hosts))
+        for host in hosts:
+            self.assertIn(host, self.files()["plan.conf"])
 
     def test_arguments_cannot_inject_shell_commands_into_the_scripts(self):
         for args in (

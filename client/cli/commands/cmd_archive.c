@@ -16,6 +16,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/replace_file.h"
 #include "client/audit/auditor/audit_archive.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/records/audit_export.h"
@@ -86,12 +87,9 @@ static void write_text(void *arg, struct slice line)
         output->cause = errno != 0 ? errno : EIO;
 }
 
-/* Closes and syncs the file. */
-static lapse_result finish_output(struct output *output, int fd, const char *directory, struct lapse_error *error)
+static lapse_result finish_output(struct output *output, const char *directory, struct lapse_error *error)
 {
     if (gzclose_w(output->file) != Z_OK && output->cause == 0)
-        output->cause = errno;
-    if (output->cause == 0 && fsync(fd) != 0)
         output->cause = errno;
     return output->cause == 0
                ? lapse_ok()
@@ -116,7 +114,7 @@ static lapse_result write_records(struct archiving *archiving, int fd, uint64_t 
                                         .arg = &output};
     struct lapse_error other;
     lapse_result result = audit_export_write(&export, &signed_to, error);
-    lapse_result finished = finish_output(&output, fd, archiving->directory, lapse_is_ok(result) ? error : &other);
+    lapse_result finished = finish_output(&output, archiving->directory, lapse_is_ok(result) ? error : &other);
     if (!lapse_is_ok(result) || !lapse_is_ok(finished))
         return lapse_is_ok(result) ? finished : result;
     if (signed_to < to)
@@ -138,13 +136,13 @@ static lapse_result write_file(struct archiving *archiving, uint64_t from, uint6
     if (fd < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot write %s: %s", fresh, strerror(errno));
     lapse_result result = write_records(archiving, fd, from, to, error);
-    (void)close(fd); /* The file has been synced, so an error from close can be ignored. */
     if (lapse_is_ok(result))
         result = audit_archive_read(archiving->verify, fresh, error);
     if (lapse_is_ok(result))
         result = audit_verify_end(archiving->verify, &archiving->verdict, error);
-    if (lapse_is_ok(result) && (rename(fresh, path) != 0 || fsync(archiving->fd) != 0))
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot rename the new file to %s: %s", path, strerror(errno));
+    if (lapse_is_ok(result) && !replace_file_commit(fd, fresh, path))
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
+    (void)close(fd); /* The file has been synced, so an error from close can be ignored. */
     if (!lapse_is_ok(result))
         (void)unlink(fresh);
     return result;

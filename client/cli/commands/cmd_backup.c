@@ -16,6 +16,7 @@
 #include <zlib.h>
 
 #include "base/check.h"
+#include "base/replace_file.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/lib/api.h"
@@ -49,20 +50,6 @@ static lapse_result fail_file(const char *verb, const char *path, struct lapse_e
 
 /* --- Receiving chunks --------------------------------------------------------------------------------------------- */
 
-static bool write_all(int fd, const uint8_t *data, size_t len)
-{
-    while (len > 0) {
-        ssize_t n = write(fd, data, len);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n <= 0)
-            return false;
-        data += n;
-        len -= (size_t)n;
-    }
-    return true;
-}
-
 /* Starts the backup from offset 0. This also happens when the client loses its node and another node restarts the
  * backup. */
 static bool restart_backup(struct backup *backup)
@@ -79,7 +66,7 @@ static bool restart_backup(struct backup *backup)
 
 static bool append_chunk(struct backup *backup, const struct lapse_backup_chunk *chunk)
 {
-    if (!write_all(backup->fd, chunk->data.data, chunk->data.len))
+    if (!file_write_all(backup->fd, slice_of(chunk->data.data, chunk->data.len)))
         return false;
     backup->written += chunk->data.len;
     backup->checksum = (uint32_t)crc32(backup->checksum, chunk->data.data, (uInt)chunk->data.len);
@@ -168,20 +155,9 @@ static lapse_result name_file(struct backup *backup, struct lapse_error *error)
         CHECK(gmtime_r(&seconds, &parts) != NULL &&
               strftime(backup->path + len, sizeof backup->path - len, NAME_FORMAT, &parts) > 0);
     }
-    if (fsync(backup->fd) != 0)
-        return fail_file("sync", backup->partial, error);
-    if (rename(backup->partial, backup->path) != 0)
-        return fail_file("name", backup->path, error);
-    char folder[PATH_MAX] = ".";
-    const char *slash = strrchr(backup->path, '/');
-    if (slash != NULL)
-        (void)snprintf(folder, sizeof folder, "%.*s", (int)(slash - backup->path) + 1, backup->path);
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool synced = fd >= 0 && fsync(fd) == 0;
-    lapse_result result = synced ? lapse_ok() : fail_file("sync", folder, error);
-    if (fd >= 0)
-        (void)close(fd);
-    return result;
+    if (!replace_file_commit(backup->fd, backup->partial, backup->path))
+        return fail_file("write", backup->path, error);
+    return lapse_ok();
 }
 
 /* Writes the backup to a file, and removes the file if it is incomplete. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/random.h"
@@ -160,11 +161,9 @@ static lapse_result write_all(const struct cli *cli, const struct plan *plan, st
     struct buf pem = {0};
     const char *dir = cli_text(cli, "out"), *authority = cli_text(cli, "external-ca");
     lapse_result result = authority == NULL ? lapse_ok() : read_ca_certificate(authority, &pem, error);
-    if (lapse_is_ok(result) && mkdir(dir, 0700) != 0 && errno != EEXIST)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot create the directory %s: %s", dir, strerror(errno));
     (void)snprintf(path, sizeof path, "%s/authority.pem", dir);
     if (lapse_is_ok(result) && authority != NULL)
-        result = replace_file(path, buf_slice(&pem), error);
+        result = replace_file(path, buf_slice(&pem), (struct replace_options){0}, error);
     buf_wipe(&pem);
     return lapse_is_ok(result) ? plan_write(dir, plan, error) : result;
 }
@@ -201,6 +200,10 @@ static int cmd_plan(struct cli *cli)
     const char *dir = cli_text(cli, "out");
     if (*dir == '\0' || strlen(dir) > PATH_MAX / 2)
         return cli_usage_error(cli, "--out is empty or too long; specify a directory, such as prod");
+    const bool is_new = mkdir(dir, 0700) == 0;
+    const int lock = is_new || errno == EEXIST ? file_lock(dir, false) : -1;
+    if (lock < 0)
+        return cli_usage_error(cli, "cannot create the directory %s: %s", dir, strerror(errno));
     struct plan *plan = mem_calloc(1, sizeof *plan);
     lapse_result result = plan_read(dir, plan, &error);
     if (lapse_is_ok(result))
@@ -213,6 +216,9 @@ static int cmd_plan(struct cli *cli)
         result = write_all(cli, plan, &error);
     if (lapse_is_ok(result))
         print_plan(cli->out, dir, plan);
+    else if (is_new)
+        (void)rmdir(dir);
+    file_unlock(lock);
     free(plan);
     if (lapse_is_ok(result))
         return CLI_OK;

@@ -14,7 +14,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -49,7 +48,7 @@ struct login_attempt {
     struct login_options options;
     struct login_port port;
     struct arena strings;
-    int lock; /* Locks the directory during a workload's login; 0: not locked. */
+    int lock; /* Locks the directory during a workload's login; not locked unless positive. */
     EVP_PKEY *key;
     /* The cluster selects the issuer by the token. `issuer` is then the choice for a token that matches several
      * issuers, or NULL. */
@@ -190,8 +189,7 @@ void login_close(struct login_attempt *attempt)
         return;
     buf_free(&attempt->url);
     EVP_PKEY_free(attempt->key);
-    if (attempt->lock > 0)
-        (void)close(attempt->lock);
+    file_unlock(attempt->lock);
     json_decref(attempt->described);
     json_decref(attempt->answer);
     json_decref(attempt->port.nodes);
@@ -241,11 +239,7 @@ static void find_old_key(struct login_attempt *attempt)
 {
     const char *directory = attempt->options.directory;
     char path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
-    int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (lock > 0 && flock(lock, LOCK_EX) == 0)
-        attempt->lock = lock;
-    else if (lock > 0)
-        (void)close(lock);
+    attempt->lock = file_lock(directory, false);
     attempt->has_old_key = lapse_is_ok(read_key(login_file(directory, "key.new.pem", path), &attempt->key, NULL));
     if (attempt->has_old_key)
         return;
@@ -428,7 +422,7 @@ static lapse_result write_login_file(const char *directory, const char *name, co
                                      struct lapse_error *error)
 {
     char path[LOGIN_PATH_SIZE];
-    return replace_file(login_file(directory, name, path), slice_str(text), error);
+    return replace_file(login_file(directory, name, path), slice_str(text), (struct replace_options){0}, error);
 }
 
 static lapse_result write_state(const char *directory, const json_t *state, struct lapse_error *error)
@@ -455,6 +449,21 @@ static lapse_result store_state(const struct login_attempt *attempt, const char 
     return result;
 }
 
+/* Writes key.pem from memory, because a concurrent login may have replaced key.new.pem. */
+static lapse_result store_key(const struct login_attempt *attempt, struct lapse_error *error)
+{
+    char path[LOGIN_PATH_SIZE], *pem = NULL;
+    BIO *bio = BIO_new(BIO_s_secmem()); /* This kind of BIO erases the key when it is freed. */
+    CHECK(bio != NULL && PEM_write_bio_PKCS8PrivateKey(bio, attempt->key, NULL, NULL, 0, NULL, NULL) == 1);
+    const long len = BIO_get_mem_data(bio, &pem);
+    lapse_result result = replace_file(login_file(attempt->options.directory, "key.pem", path),
+                                       slice_of(pem, (size_t)len), (struct replace_options){0}, error);
+    BIO_free(bio);
+    if (lapse_is_ok(result))
+        (void)unlink(login_file(attempt->options.directory, "key.new.pem", path));
+    return result;
+}
+
 /* Stores the login. The certificate is written last; until then, either the old login is complete or there is none. */
 static lapse_result store_login(const struct login_attempt *attempt, struct login_done *done, struct lapse_error *error)
 {
@@ -462,20 +471,22 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
     const json_t *login = json_object_get(attempt->answer, "login");
     json_t *group;
     size_t i, len = 0;
-    char fresh[LOGIN_PATH_SIZE], path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
+    char path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
     if (token != NULL)
         hash_secret(token, shown);
+    /* Wait for a running renewal, which would otherwise overwrite the new files with those of the old login. */
+    const int lock = attempt->lock > 0 ? 0 : file_lock(directory, false);
     /* Remove the stored membership, because the new login may be for another cluster. */
     (void)unlink(login_file(directory, LOGIN_MEMBERS_FILE, path));
     lapse_result result =
         write_login_file(directory, "authorities.pem", text_of(attempt->described, "ca_certificates"), error);
     if (lapse_is_ok(result))
         result = store_state(attempt, token != NULL ? shown : NULL, error);
-    if (lapse_is_ok(result) && !attempt->is_key_kept &&
-        rename(login_file(directory, "key.new.pem", fresh), login_file(directory, "key.pem", path)) != 0)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
+    if (lapse_is_ok(result) && !attempt->is_key_kept)
+        result = store_key(attempt, error);
     if (lapse_is_ok(result))
         result = write_login_file(directory, "certificate.pem", text_of(attempt->answer, "certificate"), error);
+    file_unlock(lock);
     if (!lapse_is_ok(result))
         return result;
     *done = (struct login_done){.until_ms = number_of(login, "until_ms"),
@@ -690,14 +701,10 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
     lapse_result result = lapse_ok();
     if (is_fresh(directory))
         return result;
-    int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (lock < 0 || flock(lock, LOCK_EX) != 0) {
-        result = lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in (%s: %s); run: lapse login", directory,
-                            strerror(errno));
-        if (lock >= 0)
-            (void)close(lock);
-        return result;
-    }
+    const int lock = file_lock(directory, false);
+    if (lock < 0)
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in (%s: %s); run: lapse login", directory,
+                          strerror(errno));
     /* Check again, because another command may have renewed the certificate in the meantime. */
     if (!is_fresh(directory)) {
         json_t *state = json_load_file(login_file(directory, "login.json", path), 0, NULL);
@@ -705,7 +712,7 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
                                : renew_certificate(directory, state, error);
         json_decref(state);
     }
-    (void)close(lock);
+    file_unlock(lock);
     bool still_good = is_valid(directory);
     if (result.code == LAPSE_ABORTED && !still_good)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED, "your certificate has expired and cannot be renewed: %s",

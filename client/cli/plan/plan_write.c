@@ -213,9 +213,8 @@ enum file_kind { GENERATED, SCRIPT, OPERATOR_OWNED };
 
 static void save_file(struct writer *writer, const char *path, struct slice text, enum file_kind kind)
 {
-    writer->result = replace_file(path, text, writer->error);
-    if (lapse_is_ok(writer->result) && chmod(path, kind == SCRIPT ? 0755 : 0644) != 0)
-        record_write_error(writer, path);
+    const struct replace_options options = {.mode = kind == SCRIPT ? 0755 : 0644};
+    writer->result = replace_file(path, text, options, writer->error);
 }
 
 /* Writes one file. If it does not exist and the file `model` does, `model` is used instead of the template. `model` may

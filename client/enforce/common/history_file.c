@@ -91,7 +91,7 @@ static void *run_writer(void *arg)
         int len = snprintf(line, sizeof line, "%s\n", kept->text);
         kept->changed = false;
         CHECK(pthread_mutex_unlock(&file->lock) == 0);
-        if (!lapse_is_ok(replace_file(kept->path, slice_of(line, (size_t)len), &error)))
+        if (!lapse_is_ok(replace_file(kept->path, slice_of(line, (size_t)len), (struct replace_options){0}, &error)))
             log_error("cannot save the cluster's history to the state directory", LOG_STR("error", error.message));
         CHECK(pthread_mutex_lock(&file->lock) == 0);
     }

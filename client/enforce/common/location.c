@@ -36,19 +36,28 @@ static bool read_line(const char *path, char line[LINE_SIZE])
     return fclose(file) == 0 && !has_failed;
 }
 
-static lapse_result read_directory_id(const char *directory, char id[LINE_SIZE], struct lapse_error *error)
+static lapse_result create_directory_id(const char *path, char id[LINE_SIZE], struct lapse_error *error)
 {
-    char path[PATH_MAX];
     uint8_t random[ID_BYTES];
-    (void)snprintf(path, sizeof path, "%s/" ID_FILE, directory);
-    if (!own_directory_create(directory) || (!read_line(path, id) && errno != ENOENT))
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", path, strerror(errno));
-    if (id[0] != '\0')
-        return lapse_ok();
     random_bytes(random, sizeof random);
     slice_to_hex(slice_of(random, sizeof random), id);
     strcat(id, "\n");
-    return replace_file(path, slice_str(id), error);
+    return replace_file(path, slice_str(id), (struct replace_options){0}, error);
+}
+
+/* Reads or creates the ID. The lock makes processes that start together in a shared directory agree on it. */
+static lapse_result read_directory_id(const char *directory, char id[LINE_SIZE], struct lapse_error *error)
+{
+    char path[PATH_MAX];
+    lapse_result result = lapse_ok();
+    (void)snprintf(path, sizeof path, "%s/" ID_FILE, directory);
+    const int lock = own_directory_create(directory) ? file_lock(path, true) : -1;
+    if (lock < 0 || !read_line(path, id))
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", path, strerror(errno));
+    else if (id[0] == '\0')
+        result = create_directory_id(path, id, error);
+    file_unlock(lock);
+    return result;
 }
 
 void point_host_read(struct point_host *host)
@@ -164,7 +173,7 @@ lapse_result point_directory_location(const char *directory, const char *detail,
     memcpy(name, own.name, sizeof own.name);
     (void)snprintf(path, sizeof path, "%s/" NAME_FILE, directory);
     (void)snprintf(text, sizeof text, "%s %s %s %s\n", own.name, own.id_file, own.kernel, own.host);
-    return replace_file(path, slice_str(text), error);
+    return replace_file(path, slice_str(text), (struct replace_options){0}, error);
 }
 
 bool point_directory_has_location(const char *directory, const char *name)

@@ -58,6 +58,23 @@ Test(membership, an_endpoint_that_the_sender_does_not_know_is_kept)
     expect_str_eq(membership_find(&known, 2)->endpoint, "node2:7400");
 }
 
+Test(membership, a_process_with_an_older_view_does_not_erase_a_stored_removal)
+{
+    char path[] = "/tmp/lapse-test-members-XXXXXX";
+    const struct membership older = build_configuration("prod", 1, 1, "123");
+    const struct membership newer = build_configuration("prod", 1, 9, "134");
+    struct membership informed = older, stored;
+    expect_eq(close(mkstemp(path)), 0);
+    expect(update_membership(&informed, "prod", 1, 7, "13"));
+    membership_save(path, &informed);
+    membership_save(path, &older);
+    membership_save(path, &newer);
+    membership_load(path, &stored);
+    expect_eq(unlink(path), 0);
+    expect_eq(stored.index, 9);
+    expect(membership_is_removed(&stored, 2));
+}
+
 Test(membership, a_truncated_file_is_ignored)
 {
     char path[] = "/tmp/lapse-members-XXXXXX";

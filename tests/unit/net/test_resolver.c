@@ -82,7 +82,7 @@ static const char *cache_path(void)
 
 static lapse_result load_cache(const char *text, struct lapse_error *error)
 {
-    expect(lapse_is_ok(replace_file(cache_path(), slice_str(text), NULL)));
+    expect(lapse_is_ok(replace_file(cache_path(), slice_str(text), (struct replace_options){0}, NULL)));
     return resolver_use_directory(dir, NULL, error);
 }
 

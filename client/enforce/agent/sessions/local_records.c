@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/replace_file.h"
 #include "client/enforce/agent/http/http_answer.h"
 #include "client/enforce/agent/sessions/local_sessions.h"
 #include "client/enforce/common/own_directory.h"
@@ -22,10 +23,10 @@ static bool is_id(const char *text)
     return strlen(text) == LOCAL_SESSION_ID_SIZE - 1 && strspn(text, "0123456789abcdef") == LOCAL_SESSION_ID_SIZE - 1;
 }
 
-static void path_of(const char *directory, const char *id, const char *suffix, char path[PATH_SIZE])
+static void path_of(const char *directory, const char *id, char path[PATH_SIZE])
 {
     CHECK(is_id(id));
-    CHECK(snprintf(path, PATH_SIZE, "%s/%s%s", directory, id, suffix) < PATH_SIZE);
+    CHECK(snprintf(path, PATH_SIZE, "%s/%s" SUFFIX, directory, id) < PATH_SIZE);
 }
 
 /* ---- Writing */
@@ -42,10 +43,8 @@ static json_t *pack_question(const struct agent_check_request *question)
 
 lapse_result local_record_write(const char *directory, const struct local_record *record, struct lapse_error *error)
 {
-    char path[PATH_SIZE], fresh[PATH_SIZE];
-    lapse_result result = lapse_ok();
-    path_of(directory, record->id, SUFFIX, path);
-    path_of(directory, record->id, ".new", fresh);
+    char path[PATH_SIZE];
+    path_of(directory, record->id, path);
     char boot[CLOCK_BOOT_ID_SIZE];
     clock_boot_id(boot);
     json_t *object = json_pack(
@@ -53,13 +52,11 @@ lapse_result local_record_write(const char *directory, const struct local_record
         "grant", record->grant, "description", record->description, "end_processes", record->end_processes, "pid",
         (int)record->client.pid, "start", (json_int_t)record->client.start, "cgroup", record->cgroup.path,
         "cgroup_before", record->cgroup.before, "left", record->left, "expected", record->expected);
-    int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (object == NULL || fd < 0 || json_dumpfd(object, fd, JSON_COMPACT) != 0 || rename(fresh, path) != 0)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
-    if (fd >= 0)
-        (void)close(fd);
-    if (!lapse_is_ok(result))
-        (void)unlink(fresh);
+    char *text = json_dumps(object, JSON_COMPACT);
+    lapse_result result =
+        text == NULL ? lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: the session is not valid JSON", path)
+                     : replace_file(path, slice_str(text), (struct replace_options){.skips_sync = true}, error);
+    free(text);
     json_decref(object);
     return result;
 }
@@ -67,7 +64,7 @@ lapse_result local_record_write(const char *directory, const struct local_record
 void local_record_remove(const char *directory, const char *id)
 {
     char path[PATH_SIZE];
-    path_of(directory, id, SUFFIX, path);
+    path_of(directory, id, path);
     (void)unlink(path);
 }
 
@@ -110,7 +107,7 @@ static bool read_record(const char *directory, const char *name, struct local_re
     if (suffix == NULL || strcmp(suffix, SUFFIX) != 0 ||
         !slice_to_cstr(slice_of(name, (size_t)(suffix - name)), record->id, sizeof record->id) || !is_id(record->id))
         return false;
-    path_of(directory, record->id, SUFFIX, path);
+    path_of(directory, record->id, path);
     FILE *file = fopen(path, "re");
     if (file == NULL) {
         if (errno != ENOENT)

@@ -113,7 +113,7 @@ void local_server_record(const struct local_server *server, const struct point_h
     json_t *record = json_pack(RECORD_FORMAT, "host", host->name, "machine_id", host->machine_id, "identity",
                                facts.identity, "instance", facts.instance, "route", facts.route);
     char *text = json_dumps(record, JSON_COMPACT);
-    if (text != NULL && !lapse_is_ok(replace_file(path, slice_str(text), &error)))
+    if (text != NULL && !lapse_is_ok(replace_file(path, slice_str(text), (struct replace_options){0}, &error)))
         log_warn("cannot record the database server in the state directory", LOG_STR("error", error.message));
     free(text);
     json_decref(record);
