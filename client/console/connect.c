@@ -4,9 +4,6 @@
 #include "client/console/connect.h"
 
 #include <openssl/crypto.h>
-#include <openssl/err.h>
-#include <openssl/pem.h>
-#include <openssl/x509v3.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -87,20 +84,11 @@ static lapse_result set_token(struct connect *connect, struct lapse_error *error
 
 /* --- The connection settings -------------------------------------------------------------------------------------- */
 
-/* Returns a new string with the CA certificates that can issue server certificates, or NULL if there is none. This
- * omits the login CA, which a database client does not need, and whose name constraints Java cannot parse. */
+/* Returns a new string with the result of pem_select_server_cas, or NULL if that is empty. */
 static json_t *select_server_cas(const struct buf *pem)
 {
-    BIO *in = pem_bio(pem), *out = BIO_new(BIO_s_mem());
-    X509 *certificate;
     char *text;
-    CHECK(out != NULL);
-    while ((certificate = PEM_read_bio_X509(in, NULL, pem_no_passphrase, NULL)) != NULL) {
-        if (X509_check_purpose(certificate, X509_PURPOSE_SSL_SERVER, 1) > 0)
-            CHECK(PEM_write_bio_X509(out, certificate) == 1);
-        X509_free(certificate);
-    }
-    ERR_clear_error(); /* OpenSSL reports the end of the input as an error. */
+    BIO *in = pem_bio(pem), *out = pem_select_server_cas(in);
     const long len = BIO_get_mem_data(out, &text);
     json_t *selected = len > 0 ? json_stringn(text, (size_t)len) : NULL;
     BIO_free(in);

@@ -1,12 +1,12 @@
 /* A small certificate authority (CA) with a P-256 key that signs leaf certificates, and the login CA, which signs login
  * signers.
  *
- *   pki_init                 self-signed, URI SAN spiffe://DOMAIN        -> DIR/ca.key, DIR/ca.pem
+ *   pki_init                 self-signed, URI SAN spiffe://DOMAIN        -> DIR/ca.key, DIR/ca.pem, DIR/server-ca.crt
  *   pki_issue                leaf signed by ca.key, URI SAN = principal  -> DIR/NAME.key, DIR/NAME.pem
  *   pki_init_logins          like pki_init, with the login CA marker     -> DIR/login-ca.key, DIR/login-ca.pem
  *   pki_issue_login_signer   intermediate CA signed by login-ca.key      -> DIR/login-signer-NODE.key, .pem
  *
- * Files are created with O_EXCL and never overwritten. If the second file of a pair cannot be written, the first is
+ * Pairs of files are created with O_EXCL and never overwritten. If the second file cannot be written, the first is
  * removed. Certificates are backdated by five minutes to tolerate slow clocks. */
 #include "net/pki/pki.h"
 
@@ -241,7 +241,8 @@ static lapse_result init_authority(const char *dir, const struct pki_kind *kind,
 lapse_result pki_init(const char *dir, const char *domain, uint32_t days, const char *passphrase,
                       struct lapse_error *error)
 {
-    return init_authority(dir, &pki_general, domain, days, passphrase, error);
+    lapse_result result = init_authority(dir, &pki_general, domain, days, passphrase, error);
+    return lapse_is_ok(result) ? pki_file_write_server_cas(dir, error) : result;
 }
 
 lapse_result pki_init_logins(const char *dir, const char *domain, uint32_t days, const char *passphrase,

@@ -12,7 +12,8 @@
 #include <stdint.h>
 
 /* Creates a CA for the SPIFFE trust domain `domain` in DIR/ca.pem and DIR/ca.key (mode 0600). DIR is created with mode
- * 0700 if necessary. Returns ALREADY_EXISTS instead of overwriting a file. */
+ * 0700 if necessary. Returns ALREADY_EXISTS instead of overwriting either file. Also writes DIR/server-ca.crt, the CA
+ * file for standard clients, which never contains a CRL or the login CA. */
 lapse_result pki_init(const char *dir, const char *domain, uint32_t days, const char *passphrase,
                       struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -38,7 +39,8 @@ lapse_result pki_init_logins(const char *dir, const char *domain, uint32_t days,
 lapse_result pki_issue_login_signer(const char *dir, uint64_t node, const struct pki_request *request,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 /* Adds the certificate in the file `path` to a revocation list (CRL) in DIR/ca.pem. The CRL is signed with
- * DIR/login-ca.key for a login signer, and with DIR/ca.key otherwise. Errors:
+ * DIR/login-ca.key for a login signer, and with DIR/ca.key otherwise. Also updates DIR/server-ca.crt. Concurrent calls
+ * wait for each other. Errors:
  * - NOT_FOUND: `path` contains no certificate.
  * - FAILED_PRECONDITION: another CA issued the certificate, or it is itself a CA other than a login signer.
  * - ALREADY_EXISTS: the certificate is already revoked. */

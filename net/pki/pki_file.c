@@ -11,6 +11,7 @@
 #include <openssl/pkcs12.h>
 
 #include "base/replace_file.h"
+#include "net/tls/pem_file.h"
 
 /* With these scrypt parameters, each guess at a passphrase costs five passes over 16 MiB. The memory cost cannot be
  * doubled, because OpenSSL refuses to read keys that need 32 MiB. */
@@ -62,6 +63,24 @@ lapse_result pki_file_replace(const char *path, BIO *bio, struct lapse_error *er
     if (!lapse_is_ok(replace_file(path, slice_of(data, (size_t)len), options, &cause)))
         return lapse_fail(error, LAPSE_INTERNAL, "%s", cause.message);
     return lapse_ok();
+}
+
+lapse_result pki_file_write_server_cas(const char *dir, struct lapse_error *error)
+{
+    char source[PKI_PATH_SIZE], path[PKI_PATH_SIZE];
+    lapse_result result = pki_file_path(dir, "ca", ".pem", source, error);
+    if (lapse_is_ok(result))
+        result = pki_file_path(dir, "server-ca", ".crt", path, error);
+    if (!lapse_is_ok(result))
+        return result;
+    BIO *all = BIO_new_file(source, "r");
+    if (all == NULL)
+        return pki_failed(error, "cannot read ca.pem");
+    BIO *selected = pem_select_server_cas(all);
+    result = pki_file_replace(path, selected, error);
+    BIO_free(selected);
+    BIO_free(all);
+    return result;
 }
 
 /* Writes PKCS #8 with scrypt, because OpenSSL's default of 2,048 PBKDF2 rounds barely slows a brute-force attack. */

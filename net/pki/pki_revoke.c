@@ -136,7 +136,7 @@ static lapse_result replace_ca_file(const char *path, const struct pki_authority
     return result;
 }
 
-static lapse_result revoke_in(const char *ca, const struct pki_authority *authority, X509 *certificate,
+static lapse_result revoke_in(const char *dir, const char *ca, const struct pki_authority *authority, X509 *certificate,
                               const char *path, struct lapse_error *error)
 {
     STACK_OF(X509_INFO) *all = read_all(ca);
@@ -148,6 +148,8 @@ static lapse_result revoke_in(const char *ca, const struct pki_authority *author
                                        : check_issued(authority, list, certificate, path, error);
     if (lapse_is_ok(result) && !add_and_sign(list, certificate, authority))
         result = pki_failed(error, "cannot sign the certificate revocation list");
+    if (lapse_is_ok(result))
+        result = pki_file_write_server_cas(dir, error);
     if (lapse_is_ok(result))
         result = replace_ca_file(ca, authority, list, all, error);
     X509_CRL_free(list);
@@ -171,7 +173,7 @@ lapse_result pki_revoke(const char *dir, const char *path, const char *passphras
     if (lock < 0)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot lock %s: %s", ca, strerror(errno));
     if (lapse_is_ok(result))
-        result = revoke_in(ca, &authority, certificate, path, error);
+        result = revoke_in(dir, ca, &authority, certificate, path, error);
     file_unlock(lock);
     pki_authority_release(&authority);
     X509_free(certificate);

@@ -112,6 +112,22 @@ class CaFiles(unittest.TestCase):
             self.assertIn("certificate revoked", self.verify(name, *options))
         self.assertIn(": OK", self.verify("bystander", *options))
 
+    def test_the_file_for_standard_clients_has_only_the_server_cas(self):
+        server_ca = self.dir / "server-ca.crt"
+        old_ca = server_ca.read_text()
+        self.assertEqual(old_ca, (self.dir / "ca.pem").read_text())
+        for name in "ca.pem", "ca.key":
+            (self.dir / name).unlink()
+        self.pki("init", "--domain", "example.org")
+        new_ca = server_ca.read_text()
+        self.pki("login-authority", "--domain", "example.org")
+        (self.dir / "ca.pem").write_text(new_ca + (self.dir / "login-ca.pem").read_text() + old_ca)
+        for name in "dev1", "proxy":
+            self.pki("issue", f"user/{name}")
+        self.pki("revoke", self.dir / "dev1.pem")
+        self.assertEqual(server_ca.read_text(), new_ca + old_ca)
+        self.assertIn(": OK", self.verify("proxy", "-CAfile", server_ca))
+
 
 class Renewal(unittest.TestCase):
     def test_renewed_files_are_used_without_a_signal_and_a_mismatched_pair_is_ignored(self):

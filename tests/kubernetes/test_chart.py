@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import ssl
 import subprocess
@@ -303,6 +304,18 @@ class Rendering(unittest.TestCase):
                 **{f"lapse-{name}": [f"spiffe://example.org/workload/{name}"] for name in ("backup", "agent-reports")},
             },
         )
+
+    def test_the_documented_certificates_are_valid_at_the_printed_endpoints(self):
+        page = (ROOT / "docs/operations/kubernetes.md").read_text()
+        options = shlex.split(re.search(r"write_secret lapse lapse-node-\$id \S+ (.*)", page)[1])
+        notes = helm("install", "--namespace=lapse", "--dry-run=client").stdout.partition("NOTES:")[2]
+        names = re.findall(r"([\w.-]+):7400", notes)
+        self.assertEqual(len(names), len(PODS))
+        with tempfile.TemporaryDirectory() as pki:
+            run("lapse", "pki", "init", "--domain=example.org", "--dir", pki)
+            run("lapse", "pki", "issue", "lapse/node/1", "--name=node", "--dir", pki, *options)
+            for name in names:
+                run("openssl", "verify", "-CAfile", f"{pki}/ca.pem", "-verify_hostname", name, f"{pki}/node.pem")
 
     def test_prometheus_accepts_the_alert_rules(self):
         rules = render("monitoring.enabled=true")["PrometheusRule", "lapse-alerts"]["spec"]

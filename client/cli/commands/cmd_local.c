@@ -196,7 +196,8 @@ const struct cli_command command_pki_init = {
     .operands = "",
     .summary = "create a certificate authority (CA)",
     .details = "This CA is intended for development and small deployments. Lapse accepts certificates from any CA, "
-               "provided that they contain exactly one SPIFFE ID.",
+               "provided that they contain exactly one SPIFFE ID. Lapse's programs trust DIR/ca.pem. Give other "
+               "clients, such as JDBC, DIR/server-ca.crt, which contains only certificates.",
     .flags = pki_init_flags,
     .examples = pki_init_examples,
     .run = cmd_pki_init,
@@ -357,7 +358,8 @@ const struct cli_command command_pki_revoke = {
     .details = "FILE contains the certificate. If it is a login signer, the login CA revokes it, which invalidates "
                "all certificates that the signer has issued. DIR/ca.pem contains both the CA certificate and the "
                "certificate revocation list (CRL). Copy that file to every machine that trusts the CA. If you use "
-               "another CA, append its CRL (PEM) to the CA file.",
+               "another CA, append its CRL (PEM) to the CA file. The command also writes DIR/server-ca.crt, without "
+               "the CRL, for clients such as JDBC.",
     .flags = pki_revoke_flags,
     .examples = pki_revoke_examples,
     .run = cmd_pki_revoke,
