@@ -1,9 +1,64 @@
 """Runs a real `lapse provisioner` for the database tests."""
 
+import contextlib
+import socket
+import threading
 
 import harness
 from harness import eventually
 from proxies import Process
+
+
+class GrantDelay:
+    """A TCP relay to a database server's socket. It holds the first GRANT and keeps that connection open at the server,
+    like a network that retransmits a packet after the sender has given up."""
+
+    def __init__(self, server_socket):
+        self.server_socket, self.held = str(server_socket), None
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.port = self.listener.getsockname()[1]
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def _accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                client, server = self.listener.accept()[0], socket.socket(socket.AF_UNIX)
+                server.connect(self.server_socket)
+                responses = threading.Thread(target=self._forward_responses, args=(server, client), daemon=True)
+                responses.start()
+                threading.Thread(target=self._forward_requests, args=(client, server, responses), daemon=True).start()
+
+    def _forward_responses(self, server, client):
+        with client, server, contextlib.suppress(OSError):
+            while data := server.recv(65536):
+                with contextlib.suppress(OSError):
+                    client.sendall(data)
+            client.shutdown(socket.SHUT_RDWR)
+
+    def _forward_requests(self, client, server, responses):
+        with contextlib.suppress(OSError):
+            while data := client.recv(65536):
+                if self.held is None and b"GRANT " in data and b"SELECT" not in data:
+                    self.held = server, data, responses
+                    return
+                server.sendall(data)
+        with contextlib.suppress(OSError):
+            server.shutdown(socket.SHUT_WR)
+
+    def deliver(self):
+        """Sends the held GRANT, and returns when the server has closed that connection."""
+        server, data, responses = self.held
+        with contextlib.suppress(OSError):
+            server.sendall(data)
+            server.shutdown(socket.SHUT_WR)
+        responses.join()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
 
 
 class Provisioner(Process):

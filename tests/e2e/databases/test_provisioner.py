@@ -5,10 +5,12 @@ connection outlives the grant."""
 import base64
 import contextlib
 import json
+import os
 import pathlib
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import unittest
@@ -21,7 +23,7 @@ import psycopg2.extras
 import documents
 from harness import LONG_LEASES, Cluster, eventually, principal
 from postgres import TRUST, Postgres, Standby, major_version, private_directory, programs, unprivileged
-from provisioner import Provisioner
+from provisioner import GrantDelay, Provisioner
 
 CONFLICT, ABSENT = 5, 7  # Exit codes of `lapse revoke`.
 ENFORCED, FAILED = 1, 3  # Outcomes of a barrier.
@@ -500,6 +502,136 @@ role.write = orders_write
             self.assertEqual(session.ask("SELECT current_user"), "orders_read")
             self.assertIn("of a dropped account may still use the role", self.revoke(grant, code=CONFLICT).stderr)
         wait_enforced(self.cluster, grant)
+
+    def start_slow_login(self, user, options):
+        """Starts a psql whose backend sleeps during its startup, and then prints its role."""
+        conninfo = f"{self.server.conninfo(user, 'orders')} options='{options}'"
+        process = subprocess.Popen(
+            ["psql", "-XAtq", conninfo, "-c", "SELECT current_user", "-f", "-"],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+        self.addCleanup(process.communicate)
+        self.addCleanup(process.kill)
+        return process
+
+    def starting_backends(self):
+        return self.server.sql("SELECT pid FROM pg_locks WHERE classid = 'pg_database'::regclass").split()
+
+    def test_G5_a_starting_backend_is_terminated_only_if_it_belongs_to_the_account(self):
+        """During post_auth_delay, a backend already has its role, and pg_stat_activity does not show its account."""
+        grant = self.grant()
+        self.enterContext(socket.create_connection(("127.0.0.1", self.server.port)))  # It never authenticates.
+        self.start_slow_login("dev1", "-c role=orders_read -c post_auth_delay=600")
+        (hidden,) = eventually("dev1's backend is starting", self.starting_backends)
+        bystander = self.start_slow_login("app", "-c post_auth_delay=600")
+        self.start_slow_login("postgres", "-c post_auth_delay=600")
+        eventually("all three backends are starting", lambda: len(self.starting_backends()) == 3)
+        self.addCleanup(
+            self.server.sql, "SELECT pg_terminate_backend(pid) FROM pg_locks WHERE classid = 'pg_database'::regclass"
+        )
+        self.revoke(grant, until="committed")
+
+        def is_enforced_despite_more_logins():
+            if len(self.starting_backends()) < 20:
+                self.start_slow_login("app", "-c post_auth_delay=3")
+            return outcome(self.cluster, grant) == ENFORCED
+
+        eventually("the revocation is enforced", is_enforced_despite_more_logins, pause_s=0.2)
+        self.assertNotIn(hidden, self.starting_backends())
+        self.assertEqual(self.server.backends("dev1"), [])
+        self.assertEqual(bystander.communicate("SELECT 'still here'")[0].split(), ["app", "still", "here"])
+
+    @starts_own_provisioner
+    def test_G5_a_grant_on_an_abandoned_connection_cannot_follow_the_revocation(self):
+        for name in "timeout", "restart":
+            with self.subTest(name), GrantDelay(self.server.socket) as relay:
+                self.provisioner = self.start_provisioner(
+                    name, server=f"host=127.0.0.1 port={relay.port} user=lapse_provisioner dbname=orders"
+                ).wait_settled()
+                grant = self.cluster.request_active(resource=self.resource, actions=["read"])
+                eventually("the GRANT is in transit", lambda: relay.held)
+                if name == "restart":
+                    self.provisioner.stop()
+                self.revoke(grant, until="committed")
+                if name == "restart":
+                    self.provisioner.start()
+                wait_enforced(self.cluster, grant)
+                self.provisioner.stop()
+                relay.deliver()
+                self.assertFalse(self.has_role("dev1", "orders_read"))
+
+    def test_G5_a_crash_of_the_server_does_not_undo_a_revocation(self):
+        """The server commits asynchronously by default, and its WAL writer is suspended."""
+        grant = self.grant()
+        writer = int(self.server.sql("CHECKPOINT; SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'"))
+        os.kill(writer, signal.SIGSTOP)
+        try:
+            self.revoke(grant)
+            self.provisioner.stop()
+        finally:
+            os.kill(writer, signal.SIGKILL)
+        eventually("the server has crashed", lambda: "reinitializing" in self.server.log())
+        eventually("the server has recovered", lambda: self.can_connect("app"))
+        self.assertFalse(self.has_role("dev1", "orders_read"))
+
+    def start_with_standby(self, name):
+        """Replaces the class's server with a new primary and its standby, and starts a provisioner for both."""
+        hba = TRUST + "host replication all 127.0.0.1/32 trust\n"
+        self.server = self.enterContext(Postgres({"cluster_name": "first", "wal_keep_size": "64MB"}, hba))
+        self.server.sql("CREATE DATABASE orders")
+        self.server.sql(ACCOUNTS + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner"))
+        standby = self.enterContext(Standby(self.server, settings={"cluster_name": "second"}, hba=hba))
+        self.provisioner = self.start_provisioner(
+            name, f"server.second = {standby.conninfo('lapse_provisioner', 'orders')}"
+        ).wait_settled()
+        return standby
+
+    def assert_session_is_terminated(self, server, grant):
+        eventually("dev1 can log in", lambda: server.psql("dev1", "SELECT 1", "orders").returncode == 0)
+        with server.session("dev1", "orders"), server.session("app", "orders") as bystander:
+            self.revoke(grant, until="committed")
+            wait_enforced(self.cluster, grant)
+            self.assertEqual((server.backends("dev1"), bystander.ask("SELECT 1")), ([], "1"))
+        self.assertNotEqual(server.psql("dev1", "SELECT 1", "orders").returncode, 0)
+
+    @starts_own_provisioner
+    def test_G5_a_standby_must_replay_the_revocation_even_if_it_never_had_the_role(self):
+        standby = self.start_with_standby("lagging")
+        standby.sql("SELECT pg_wal_replay_pause()")
+        eventually("the replay is paused", lambda: standby.sql("SELECT pg_get_wal_replay_pause_state()") == "paused")
+        first = self.grant()
+        self.assert_conflict(first, "the server second has not replayed the revocation yet")
+        second = self.grant()  # The lag does not delay a new grant.
+        standby.sql("SELECT pg_wal_replay_resume()")
+        wait_enforced(self.cluster, first)
+        self.assert_session_is_terminated(standby, second)
+
+    @starts_own_provisioner
+    def test_restarts_and_a_switchover_need_no_attestation(self):
+        new, old = self.start_with_standby("switchover"), self.server
+        grant = self.grant()
+        new.stop()
+        new.start()
+        self.assert_session_is_terminated(new, grant)
+
+        grant = self.grant()
+        old.stop()
+        new.promote()
+        self.server = new
+        (old.data / "standby.signal").touch()
+        old.configure({"primary_conninfo": new.conninfo(host="127.0.0.1")})
+        old.start()
+        self.assert_session_is_terminated(old, grant)
+        self.assert_session_is_terminated(new, self.grant())
+
+        grant = self.grant()
+        eventually("the role has replicated", lambda: old.psql("dev1", "SELECT 1", "orders").returncode == 0)
+        old.promote()  # Both servers accept writes now, so neither replays the other's REVOKE.
+        self.assert_session_is_terminated(old, grant)
+        self.assertFalse(self.can_connect("dev1"))
 
     def assert_conflict(self, grant, reason):
         """Revokes the grant. Access must be denied, and the revocation must report `reason` as the cause of its

@@ -3,6 +3,8 @@
 
 import pathlib
 import signal
+import socket
+import struct
 import subprocess
 import sys
 import unittest
@@ -13,7 +15,7 @@ sys.path[:0] = [str(E2E), str(E2E / "servers")]
 import documents
 from harness import LONG_LEASES, Cluster, eventually, free_ports
 from mariadb import Mariadb, is_installed
-from provisioner import Provisioner
+from provisioner import GrantDelay, Provisioner
 from test_provisioner import ABSENT, CONFLICT, FAILED, exceed_exposure_grants, outcome, wait_enforced, wait_scanned
 
 MARIADB = """
@@ -27,6 +29,33 @@ CREATE TRIGGER orders.slow BEFORE INSERT ON orders.notes FOR EACH ROW SET NEW.id
 GRANT orders_read TO shop; SET DEFAULT ROLE orders_read FOR shop; GRANT ALL ON orders.* TO orders_write;
 """
 READ = "SELECT COUNT(*) FROM orders.lines"
+
+
+class RawConnection(socket.socket):
+    """A client that can stop in the middle of an authentication. The accounts have no passwords."""
+
+    PROTOCOL_41, SECURE_CONNECTION, PLUGIN_AUTH = 0x200, 0x8000, 0x80000
+    OK, ERROR, AUTH_SWITCH = 0, 0xFF, 0xFE
+
+    def __init__(self, server):
+        super().__init__(socket.AF_UNIX)
+        self.connect(str(server.socket))
+        self.id = struct.unpack_from("<I", self.receive().split(b"\0", 1)[1])[0]
+
+    def receive(self):
+        return self.recv(int.from_bytes(self.recv(4, socket.MSG_WAITALL)[:3], "little"), socket.MSG_WAITALL)
+
+    def exchange(self, sequence, payload):
+        """Returns the type of the response."""
+        self.sendall(struct.pack("<I", len(payload) | sequence << 24) + payload)
+        return self.receive()[0]
+
+    def log_in(self, user, plugin=b"mysql_native_password"):
+        flags = self.PROTOCOL_41 | self.SECURE_CONNECTION | self.PLUGIN_AUTH
+        return self.exchange(1, struct.pack("<IIB23x", flags, 1 << 20, 45) + user + b"\0\0" + plugin + b"\0")
+
+    def begin_change_of_user(self, user):
+        return self.exchange(0, b"\x11" + user + b"\0\0\0" + struct.pack("<H", 45) + b"other_plugin\0")
 
 
 @unittest.skipUnless(is_installed(), "MariaDB is not installed: install the package mariadb-server")
@@ -45,8 +74,12 @@ class OnMariadb(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
         cls.server = cls.enterClassContext(Mariadb(settings=cls.settings))
+        cls.create_accounts(cls.server)
+
+    @staticmethod
+    def create_accounts(server):
         rights = documents.block("docs/man/lapse-provisioner.5", "CREATE USER lapse_provisioner")
-        cls.server.sql(
+        server.sql(
             MARIADB
             + rights.replace(" IDENTIFIED VIA unix_socket", "")
             + "GRANT CREATE USER ON *.* TO lapse_provisioner;"  # The additional privilege is required for login = yes.
@@ -62,8 +95,8 @@ class OnMariadb(unittest.TestCase):
     def setUp(self):
         self.start_provisioner()
 
-    def start_provisioner(self, more=""):
-        name = self._testMethodName[-30:].strip("_") + "2" * (more != "")
+    def start_provisioner(self, more="", options=None):
+        name = self._testMethodName[-30:].strip("_") + "2" * bool(more or options)
         # Each test has its own resource, so that no revocation waits for a provisioner that another test has killed.
         self.resource = f"db/prod/{name}"
         self.provisioner = (
@@ -71,8 +104,8 @@ class OnMariadb(unittest.TestCase):
                 self.cluster,
                 name,
                 f"[database orders]\nkind = mariadb\nresource = {self.resource}\n"
-                f"server = {self.reach(self.server, 'orders')}\nrole.read = orders_read\nrole.write = orders_write\n"
-                f"login = yes\n{more}",
+                f"server = {options or self.reach(self.server, 'orders')}\nrole.read = orders_read\n"
+                f"role.write = orders_write\nlogin = yes\n{more}",
             )
             .start()
             .wait_settled()
@@ -102,6 +135,13 @@ class OnMariadb(unittest.TestCase):
 
     def is_running(self, number):
         return self.server.sql(f"SELECT COUNT(*) FROM information_schema.processlist WHERE id = {number}") == "1"
+
+    def hide_in_change_of_user(self):
+        """Returns a connection of dev1 that claims to become app. It regains dev1's role if that fails."""
+        hidden = self.enterContext(RawConnection(self.server))
+        self.assertEqual((hidden.log_in(b"dev1"), hidden.begin_change_of_user(b"app")), (hidden.OK, hidden.AUTH_SWITCH))
+        self.assertEqual(self.server.connections("dev1"), "0")
+        return hidden
 
 
 class MariadbWithPerformanceSchema(OnMariadb):
@@ -346,6 +386,67 @@ class MariadbWithPerformanceSchema(OnMariadb):
         )
         self.assertIn("the replica localhost is not managed by the provisioner", self.revoke(self.grant(), CONFLICT))
 
+    def test_G5_a_connection_is_terminated_during_its_login_or_a_change_of_user(self):
+        self.server.sql("SET GLOBAL connect_timeout = 600, GLOBAL net_read_timeout = 600")
+        grant = self.grant()
+        changing = self.hide_in_change_of_user()
+        starting, bystander, silent = (self.enterContext(RawConnection(self.server)) for _ in range(3))
+        self.assertEqual(starting.log_in(b"dev1", b"other_plugin"), starting.AUTH_SWITCH)
+        self.assertEqual(bystander.log_in(b"root", b"other_plugin"), bystander.AUTH_SWITCH)
+        self.revoke(grant)
+        self.assertEqual(
+            [self.is_running(each.id) for each in (changing, starting, bystander, silent)], [False, False, True, True]
+        )
+        self.assertEqual(bystander.exchange(3, b""), bystander.OK)
+
+    def test_G5_a_grant_on_the_connection_of_an_earlier_process_cannot_follow_the_revocation(self):
+        self.provisioner.stop()
+        relay, options = self.enterContext(GrantDelay(self.server.socket)), self.cluster.dir / "relay.cnf"
+        options.write_text(f"[lapse]\nhost = 127.0.0.1\nport = {relay.port}\nuser = lapse_provisioner\n")
+        self.start_provisioner(options=options)
+        grant = self.cluster.request_active(resource=self.resource, actions=["read"])
+        eventually("the GRANT is in transit", lambda: relay.held)
+        self.provisioner.stop()
+        self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed")
+        self.provisioner.start()
+        wait_enforced(self.cluster, grant)
+        relay.deliver()
+        self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
+
+    def test_G5_a_replica_must_replay_the_revocation_before_and_after_a_switchover(self):
+        self.provisioner.stop()
+        ports = free_ports(2)
+        old, new = (
+            self.enterContext(
+                Mariadb(settings=[*self.settings, f"--port={port}", f"--server-id={port}", "--log-slave-updates"])
+            )
+            for port in ports
+        )
+        follow = "CHANGE MASTER TO master_host='127.0.0.1', master_port={}, master_user='copier', master_use_gtid={}; "
+        self.server = old
+        self.create_accounts(old)
+        new.sql(follow.format(ports[0], "slave_pos") + "SET GLOBAL read_only = ON; START SLAVE")
+        catch_up = lambda: new.sql(f"SELECT MASTER_GTID_WAIT('{old.sql('SELECT @@gtid_binlog_pos')}')")
+        catch_up()
+        self.start_provisioner(f"server.localhost = {self.reach(new, 'new')}\nserver.old = {self.reach(old, 'old')}\n")
+        new.sql("STOP SLAVE SQL_THREAD")
+        grant = self.grant()
+        self.assertIn("the server localhost has not replayed the revocation yet", self.revoke(grant, CONFLICT))
+        new.sql("START SLAVE")
+        wait_enforced(self.cluster, grant)
+
+        grant = self.grant()
+        old.sql("SET GLOBAL read_only = ON")
+        catch_up()
+        new.sql("STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = OFF")
+        old.sql(follow.format(ports[1], "current_pos") + "START SLAVE")
+        theirs = self.begin("dev1", READ + "; SELECT SLEEP(606)", "SLEEP(606)")
+        self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed")
+        wait_enforced(self.cluster, grant)
+        self.assertFalse(self.is_running(theirs))
+        for server in old, new:
+            self.assertIn("account is locked", server.query("dev1", READ).stderr)
+
     def test_sessions_on_a_configured_replica_are_terminated(self):
         self.provisioner.stop()
         # Otherwise the server lists the stopped replica until its next writes.
@@ -384,6 +485,15 @@ class MariadbWithDefaults(OnMariadb):
         self.assertIn("listed as root, may belong to dev1", self.revoke(grant, CONFLICT))
         eventually("the statement is terminated", lambda: not self.is_running(hidden))
         self.assertTrue(self.is_running(others))
+
+    def test_G5_a_connection_in_a_change_of_user_is_an_exposure_until_it_can_be_attributed(self):
+        self.server.sql("SET GLOBAL connect_timeout = 600, GLOBAL net_read_timeout = 600")
+        grant = self.grant()
+        hidden = self.hide_in_change_of_user()
+        self.assertIn("listed as app, may belong to dev1", self.revoke(grant, CONFLICT))
+        self.assertEqual(hidden.exchange(2, b"a wrong password....."), hidden.ERROR)
+        wait_enforced(self.cluster, grant)
+        self.assertFalse(self.is_running(hidden.id))
 
     def test_G5_a_termination_without_PROCESS_also_covers_the_connections_that_it_could_not_see(self):
         self.provisioner.stop()

@@ -36,7 +36,12 @@ members.write_text("".join(line + "\\n" for line in sorted(lines)))
 SESSIONS_PROGRAM = """#!/bin/sh
 cd "${0%/*}"
 case $1 in
-begin) : >"members/$2 $3"; : >"sessions/$2" ;;
+begin)
+    # A background job adds the member again when the file "slow" is removed.
+    if [ -e slow ]; then
+        setsid sh -c 'echo $$ >"job-$1"; while [ -e slow ]; do sleep 0.1; done; : >"members/$1 $2"' - "$2" "$3" 2>&- &
+    fi
+    : >"members/$2 $3"; : >"sessions/$2" ;;
 end) if [ -e broken ]; then printf '%0200d' 0 >&2; exit 1; fi; rm -f "members/$2 $3" "sessions/$2" ;;
 list) ls members ;;
 esac
@@ -71,6 +76,30 @@ class ScanByAProgram(unittest.TestCase):
         self.provisioner.start()
         wait_enforced(self.cluster, grant)
         self.assertEqual(list(self.sessions.iterdir()), [])
+
+    def test_G5_a_process_of_an_earlier_begin_cannot_add_the_member_after_the_revocation(self):
+        def is_running(account):
+            try:
+                return b"members" in pathlib.Path(f"/proc/{jobs[account]}/cmdline").read_bytes()
+            except (FileNotFoundError, ProcessLookupError):
+                return False
+
+        def start_job(account):
+            grants[account] = self.cluster.request_active(subject=f"user:{account}", actions=["read"])
+            path = self.cluster.dir / f"job-{account}"
+            jobs[account] = int(eventually("the job is running", lambda: path.exists() and path.read_text()))
+
+        grants, jobs = {}, {}
+        (self.cluster.dir / "slow").touch()
+        for account in "dev1", "dev2":
+            start_job(account)
+        self.cluster.lapse("operator", "revoke", grants["dev1"].id, "--reason", "over")
+        self.assertEqual((is_running("dev1"), is_running("dev2")), (False, True))
+        self.provisioner.stop()
+        self.cluster.lapse("operator", "revoke", grants["dev2"].id, "--reason", "over", "--until", "committed")
+        self.provisioner.start()
+        wait_enforced(self.cluster, grants["dev2"])
+        self.assertEqual((is_running("dev2"), list(self.members.iterdir())), (False, []))
 
     def test_G5_a_scan_with_another_mapping_of_grants_to_accounts_is_no_evidence(self):
         grant = self.cluster.request_active(actions=["read"])

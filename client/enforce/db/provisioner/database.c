@@ -91,11 +91,19 @@ static bool is_terminating(const struct access *access)
     return access->phase == ENDING || access->phase == LATE || access->phase == RETAINED;
 }
 
+/* Returns true if the primary has revoked the role, so that a new grant need not wait for the rest of the
+ * termination, such as a lagging standby. */
+static bool is_revoked_on_primary(const struct access *access)
+{
+    return access->phase == RETAINED ||
+           (access->phase == LATE && access->moments[access->database->servers.primary] != 0);
+}
+
 static struct access *find_action(struct database *database, const char *subject, const char *action)
 {
     struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (access->phase != RETAINED && strcmp(access->at.subject, subject) == 0 &&
+        if (!is_revoked_on_primary(access) && strcmp(access->at.subject, subject) == 0 &&
             strcmp(access->at.action, action) == 0)
             return access;
     return NULL;
@@ -179,6 +187,7 @@ bool database_has_role(const struct database *database, const char *account, con
 static bool give_role(struct access *access)
 {
     struct database *database = access->database;
+    struct servers *servers = &database->servers;
     struct lapse_error error;
     access->at.deadline_ms = 0;
     for (size_t i = 0; i < database->n_grants; i++)
@@ -186,15 +195,13 @@ static bool give_role(struct access *access)
             access->at.deadline_ms = database->grants[i].deadline_ms;
     access->at.is_known = database_has_role(database, access->at.account, NULL);
     const bool may_exist = access->at.is_ours;
-    lapse_result result =
-        may_exist ? lapse_ok() : database->servers.kind->admit(database->servers.all[0].server, &access->at, &error);
+    lapse_result result = may_exist ? lapse_ok() : servers->kind->admit(servers_primary(servers), &access->at, &error);
     access->at.is_ours = lapse_is_ok(result);
     if (lapse_is_ok(result))
-        result = database->servers.kind->begin(database->servers.all[0].server, &access->at, &error);
-    for (uint32_t i = 1; i < database->servers.n && lapse_is_ok(result); i++)
-        if (servers_last_error(&database->servers, i) == NULL)
-            servers_note(&database->servers, i,
-                         database->servers.kind->begin(database->servers.all[i].server, &access->at, &error), &error);
+        result = servers->kind->begin(servers_primary(servers), true, &access->at, &error);
+    for (uint32_t i = 0; i < servers->n && lapse_is_ok(result); i++)
+        if (i != servers->primary && servers_last_error(servers, i) == NULL)
+            servers_note(servers, i, servers->kind->begin(servers->all[i].server, false, &access->at, &error), &error);
     /* If the account may already have the role, keep the session open, so that the role is removed when the grant is
      * revoked or expires. */
     access->is_given = lapse_is_ok(result) || (may_exist && result.code == LAPSE_FAILED_PRECONDITION);
@@ -209,14 +216,36 @@ static bool give_role(struct access *access)
     return access->is_given || access->phase == REFUSED;
 }
 
+static lapse_result fence_primary(struct database *database, struct lapse_error *error)
+{
+    const struct servers *servers = &database->servers;
+    return servers->kind->fence == NULL ? lapse_ok() : servers->kind->fence(servers_primary(servers), error);
+}
+
+static bool needs_role(const struct access *access)
+{
+    return access->phase == OPEN && !access->is_given && lapse_guard_session_is_valid(access->session);
+}
+
 /* Returns false if some roles must be retried. */
 static bool give_all_roles(struct database *database)
 {
     struct access *access;
-    TAILQ_FOREACH (access, &database->accesses, entry)
-        if (access->phase == OPEN && !access->is_given && lapse_guard_session_is_valid(access->session) &&
-            !give_role(access))
+    struct lapse_error error;
+    bool is_fenced = false;
+    TAILQ_FOREACH (access, &database->accesses, entry) {
+        if (!is_fenced && needs_role(access)) {
+            /* An earlier connection that is still open delays only the evidence for terminations. */
+            if (fence_primary(database, &error).code == LAPSE_UNAVAILABLE) {
+                note_server(database, &error);
+                return false;
+            }
+            is_fenced = true;
+        }
+        /* Check the session after the fence. If this process is suspended now, its successor closes the connection. */
+        if (needs_role(access) && !give_role(access))
             return false; /* The server is unresponsive, so the remaining attempts would time out too. */
+    }
     return true;
 }
 
@@ -457,6 +486,12 @@ static void on_unverified(void *arg, const struct server_access *at)
         add_access(database, at, UNLISTED)->added_us = 0;
 }
 
+static void log_scan_retry(const struct database *database, const struct lapse_error *error)
+{
+    log_warn("cannot list the access that earlier provisioner processes may have left open; retrying",
+             LOG_STR("database", database->config->name), LOG_STR("error", error->message));
+}
+
 /* Adds the roles that the exposures of earlier provisioner processes concern. Only the cluster's grants record which
  * roles a process may have given, so the scan proves nothing if the cluster has dropped some of those grants. */
 static void advance_scan(struct database *database)
@@ -469,8 +504,7 @@ static void advance_scan(struct database *database)
     if (lapse_is_ok(result))
         result = origin_find_incomplete_exposure(&database->origin, database->config, &incomplete, &error);
     if (!lapse_is_ok(result)) {
-        log_warn("cannot list the access that earlier provisioner processes may have left open; retrying",
-                 LOG_STR("database", database->config->name), LOG_STR("error", error.message));
+        log_scan_retry(database, &error);
         return;
     }
     if (incomplete != 0)
@@ -487,9 +521,16 @@ static bool reconcile_server(struct database *database)
     TAILQ_FOREACH (access, &database->accesses, entry)
         access->is_seen = false;
     database->is_unsure = false;
-    lapse_result result = database->servers.kind->list(database->servers.all[0].server, on_listed, database, &error);
-    if (lapse_is_ok(result) && !database->is_unsure &&
-        (database->scan == SCAN_LISTING || database->scan == SCAN_BLOCKED))
+    /* The listing is evidence for a scan only if no GRANT of an earlier process can follow it. */
+    const bool is_scanning = database->scan == SCAN_LISTING || database->scan == SCAN_BLOCKED;
+    const lapse_result fenced = is_scanning ? fence_primary(database, &error) : lapse_ok();
+    if (fenced.code == LAPSE_FAILED_PRECONDITION)
+        log_scan_retry(database, &error);
+    lapse_result result =
+        fenced.code == LAPSE_UNAVAILABLE
+            ? fenced
+            : database->servers.kind->list(servers_primary(&database->servers), on_listed, database, &error);
+    if (lapse_is_ok(result) && !database->is_unsure && is_scanning && lapse_is_ok(fenced))
         advance_scan(database);
     origin_close(&database->origin);
     if (lapse_is_ok(result) && database->is_unsure)
@@ -524,7 +565,7 @@ static bool on_connected(void *arg, const char *account, const char *listed_as, 
     return false;
 }
 
-/* Counts each connection on the first server as one use of its account's grants. A connection that opens and closes
+/* Counts each connection on the primary as one use of its account's grants. A connection that opens and closes
  * between two polls is missed, so this never proves that a grant was unused. */
 static void poll_usage(struct database *database)
 {
@@ -539,8 +580,8 @@ static void poll_usage(struct database *database)
         database->use_us = 0;
     else if (database->use_us != 0 && clock_boot_us() < database->use_us)
         return;
-    else if (database->use_us == 0 || lapse_is_ok(database->servers.kind->connections(database->servers.all[0].server,
-                                                                                      on_connected, database, &error)))
+    else if (database->use_us == 0 || lapse_is_ok(database->servers.kind->connections(
+                                          servers_primary(&database->servers), on_connected, database, &error)))
         database->use_us = clock_boot_us() + USE_POLL_MS * 1000;
     else
         database->use_us = clock_boot_us() + RECONCILE_MS * 1000;
@@ -613,7 +654,11 @@ static bool run_round(struct database *database)
     if (status.state == LAPSE_GUARD_FENCED && !status.is_locked)
         return true;
     start_scan_if_wanted(database);
+    servers_follow_switchover(&database->servers);
     database_terminate_pending(database);
+    if (database->generation != database->servers.generation) /* A restart or a failover may have lost changes. */
+        database->reconcile_us = min_i64(database->reconcile_us, clock_boot_us());
+    database->generation = database->servers.generation;
     if (is_reconcile_due(database)) {
         /* Retry refused accesses, because the account may exist now. Stop tracking roles from outside Lapse that no
          * longer exist. */

@@ -1,8 +1,10 @@
 /* Terminates accesses. The server removes the role and terminates the account's connections, until none is left.
  *
  *   database_terminate_pending: loops until each terminating access is gone or reported as late
- *     terminate_on_server: sends the statements to each server        on_connection: counts remaining connections
- *     finish_access: no use remains on any server --> the guard session is closed
+ *     terminate_on_server: the primary revokes the role and terminates the connections
+ *                          each follower terminates the connections, after it has replayed the REVOKE
+ *     on_connection: counts the connections that began before that, unless they belong to another account
+ *     finish_access: no use remains, and no server has restarted meanwhile --> the guard session is closed
  *
  * An access keeps its guard session until the termination is verified. Each failure updates the session's exposure. */
 #include <stdio.h>
@@ -14,9 +16,6 @@
 #include "client/enforce/db/provisioner/database_internal.h"
 
 #define POLL_MS 5 /* Poll interval while connections are terminating. */
-/* Time after which a login that was in progress during a termination has appeared in the server's list of
- * connections. */
-#define LOGIN_MS 50
 
 /* Returns what the account keeps on this server after the access is terminated. */
 static enum server_keeps what_account_keeps(const struct database *database, const struct access *ending)
@@ -41,17 +40,33 @@ static void record_server_error(struct database *database, const struct lapse_er
         access->error = *error;
 }
 
+bool access_discard_stale_evidence(struct access *access)
+{
+    if (access->generation == access->database->servers.generation)
+        return false;
+    access->generation = access->database->servers.generation;
+    memset(access->moments, 0, sizeof access->moments);
+    memset(access->cutoffs, 0, sizeof access->cutoffs);
+    access->clean_us = 0;
+    return true;
+}
+
 /* Terminates a batch of accesses on one server. Returns false if the server is unresponsive, so that further batches
  * are pointless. */
 static bool terminate_batch(struct database *database, uint32_t server, struct access *const *accesses, uint32_t n)
 {
+    struct servers *servers = &database->servers;
+    char position[SERVER_POSITION_SIZE] = "";
     struct server_end ends[SERVER_ENDS_MAX] = {{NULL, SERVER_KEEPS_NOTHING}};
     struct lapse_error error = {.message = ""};
     int64_t moment = 0;
     for (uint32_t i = 0; i < n; i++)
         ends[i] = (struct server_end){&accesses[i]->at, what_account_keeps(database, accesses[i])};
-    lapse_result result = database->servers.kind->end(database->servers.all[server].server, ends, n, &moment, &error);
-    servers_note(&database->servers, server, result, &error);
+    lapse_result result =
+        servers->kind->end(servers->all[server].server, servers_is_writable(servers, server), ends, n, &moment, &error);
+    if (lapse_is_ok(result) && server == servers->primary)
+        result = servers_log_position(servers, position, &error);
+    servers_note(servers, server, result, &error);
     /* A single access may have caused the server to refuse the batch, so retry the accesses individually. */
     if (result.code == LAPSE_FAILED_PRECONDITION && n > 1) {
         for (uint32_t i = 0; i < n; i++)
@@ -61,6 +76,8 @@ static bool terminate_batch(struct database *database, uint32_t server, struct a
     }
     for (uint32_t i = 0; i < n; i++) {
         accesses[i]->moments[server] = lapse_is_ok(result) ? moment : 0;
+        if (server == servers->primary)
+            strcpy(accesses[i]->position, ends[i].keeps == SERVER_KEEPS_ROLE ? "" : position);
         if (!lapse_is_ok(result))
             accesses[i]->error = error;
     }
@@ -69,16 +86,41 @@ static bool terminate_batch(struct database *database, uint32_t server, struct a
     return result.code != LAPSE_UNAVAILABLE;
 }
 
-/* Sends one server the terminations of all accesses in this phase that it has not received yet. */
+/* Returns true if the access is in this phase, and the server has not run its termination yet. A follower's turn comes
+ * after the primary's. */
+static bool is_due_on(const struct access *access, uint32_t server, enum phase phase)
+{
+    const uint32_t primary = access->database->servers.primary;
+    return access->phase == phase && access->moments[server] == 0 &&
+           (server == primary || access->moments[primary] != 0);
+}
+
+/* Sends one server the terminations that are due there. Returns false if the server is unresponsive. */
 static bool terminate_on_server(struct database *database, uint32_t server, enum phase phase)
 {
+    struct servers *servers = &database->servers;
     struct access *access, *batch[SERVER_ENDS_MAX];
+    const char *position = NULL; /* The position for which `replayed` is the result. */
+    struct lapse_error error;
+    lapse_result replayed = lapse_ok();
     uint32_t n = 0;
     bool is_responsive = true;
     for (access = TAILQ_FIRST(&database->accesses); access != NULL && is_responsive;
          access = TAILQ_NEXT(access, entry)) {
-        if (access->phase != phase || access->moments[server] != 0 || (server > 0 && access->moments[0] == 0))
+        if (!is_due_on(access, server, phase))
             continue;
+        if (server != servers->primary && (position == NULL || strcmp(position, access->position) != 0)) {
+            position = access->position;
+            replayed = servers_require_replayed(servers, server, position, &error);
+        }
+        if (replayed.code == LAPSE_UNAVAILABLE) {
+            record_server_error(database, &error);
+            return false;
+        }
+        if (!lapse_is_ok(replayed)) {
+            access->error = error;
+            continue;
+        }
         if (!access->is_followed) {
             /* If another grant allows the same access, the role stays and only the connections are terminated. */
             const struct provisioner_database *config = access->database->config;
@@ -96,6 +138,22 @@ static bool terminate_on_server(struct database *database, uint32_t server, enum
     return is_responsive && (n == 0 || terminate_batch(database, server, batch, n));
 }
 
+/* Identifies the follower first, because it may have been promoted. Returns false if it is unresponsive. */
+static bool terminate_on_follower(struct database *database, uint32_t server, enum phase phase)
+{
+    struct access *access;
+    struct lapse_error error;
+    bool is_due = false;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        is_due = is_due || is_due_on(access, server, phase);
+    if (!is_due && servers_last_error(&database->servers, server) == NULL)
+        return true;
+    if (lapse_is_ok(servers_identify(&database->servers, server, &error)))
+        return terminate_on_server(database, server, phase);
+    record_server_error(database, &error);
+    return false;
+}
+
 struct counting {
     struct database *database;
     uint32_t server;
@@ -107,21 +165,14 @@ static bool on_connection(void *arg, const char *account, const char *what, int6
     bool has_to_end = false;
     struct access *access;
     TAILQ_FOREACH (access, &counting->database->accesses, entry) {
-        int64_t *moment = &access->moments[counting->server];
-        if (*moment == 0 || (account != NULL && strcmp(access->at.account, account) != 0))
-            continue;
-        bool is_late_login = account != NULL && began > *moment &&
-                             what_account_keeps(counting->database, access) == SERVER_KEEPS_NOTHING;
-        if (began > *moment && !is_late_login)
+        const int64_t moment = access->moments[counting->server];
+        if (moment == 0 || began > moment || (account != NULL && strcmp(access->at.account, account) != 0))
             continue;
         has_to_end = true;
         access->n_connections++;
-        if (account == NULL)
-            (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE,
-                             "%s may belong to %s, running inside a routine with its definer's privileges", what,
-                             access->at.account);
         access->n_unknown += account == NULL;
-        *moment = is_late_login ? 0 : *moment; /* Repeat the termination if a login has completed after it. */
+        if (account == NULL)
+            (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE, "%s may belong to %s", what, access->at.account);
     }
     return has_to_end;
 }
@@ -163,15 +214,19 @@ static void on_holder(void *arg, const struct server_access *at)
     servers_append(holders->found, sentence);
 }
 
-/* Searches the server for remnants of this access. A renamed account has kept its role. */
+/* Searches the writable servers for remnants of this access. A renamed account has kept its role. */
 static lapse_result find_remnants(struct access *access, char found[REMAINING_ACCESS_SIZE])
 {
     const struct servers *servers = &access->database->servers;
     struct holders holders = {access, found};
-    lapse_result result =
-        servers->kind->elsewhere(servers->all[0].server, &access->at, servers_append, found, &access->error);
-    if (result.code == LAPSE_NOT_FOUND)
-        result = servers->kind->list(servers->all[0].server, on_holder, &holders, &access->error);
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < servers->n && lapse_is_ok(result); i++) {
+        if (!servers_is_writable(servers, i))
+            continue;
+        result = servers->kind->elsewhere(servers->all[i].server, &access->at, servers_append, found, &access->error);
+        if (result.code == LAPSE_NOT_FOUND)
+            result = servers->kind->list(servers->all[i].server, on_holder, &holders, &access->error);
+    }
     return result;
 }
 
@@ -237,11 +292,11 @@ bool database_poll_retained(struct database *database)
     return is_empty;
 }
 
-/* Concludes an access that has no connection left. Returns false if a server failed. */
+/* Concludes an access that has no connection left. Returns false if a server failed or has restarted. */
 static bool finish_access(struct access *access)
 {
     char found[REMAINING_ACCESS_SIZE];
-    if (!access_find_remaining(access, access->clean_us, found))
+    if (!access_find_remaining(access, access->clean_us, found) || access_discard_stale_evidence(access))
         return false;
     if (found[0] != '\0') {
         log_access(LOG_ERROR, "the role was removed, but the access is still usable", access, found);
@@ -258,8 +313,8 @@ static bool finish_access(struct access *access)
     return true;
 }
 
-/* Returns true if the access is concluded or has just been reported as failed. It is concluded after two checks,
- * separated by a pause, have found no connection. */
+/* Returns true if the access is concluded or has just been reported as failed. It is concluded in the pass after the
+ * one that found no connection, so that a whole batch shares one search for remaining access. */
 static bool is_concluded(struct access *access, bool is_clean)
 {
     int64_t now_us = clock_boot_us(), end_us = (int64_t)access->database->options.end_ms * 1000;
@@ -271,9 +326,10 @@ static bool is_concluded(struct access *access, bool is_clean)
     for (uint32_t i = 0; i < access->database->servers.n; i++)
         is_sent = is_sent && access->moments[i] != 0;
     if (is_clean && is_sent && access->n_connections == 0) {
-        if (access->clean_us != 0 && now_us - access->clean_us >= LOGIN_MS * 1000 && finish_access(access))
+        if (access->clean_us == 0)
+            access->clean_us = now_us;
+        else if (finish_access(access))
             return true;
-        access->clean_us = access->clean_us == 0 ? now_us : access->clean_us;
     } else {
         access->clean_us = 0;
     }
@@ -308,14 +364,12 @@ bool database_drive_terminations(struct database *database, enum phase phase)
     struct access *access, *next;
     uint32_t n = 0;
     drop_those_not_given(database);
-    /* The first server removes the roles, and the change replicates to the database's other servers. */
-    bool is_responsive = terminate_on_server(database, 0, phase);
-    for (uint32_t i = 1; i < database->servers.n; i++) {
-        const struct lapse_error *unreachable = servers_last_error(&database->servers, i);
-        if (unreachable != NULL)
-            record_server_error(database, unreachable);
-        is_responsive = unreachable == NULL && terminate_on_server(database, i, phase) && is_responsive;
-    }
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        (void)access_discard_stale_evidence(access);
+    bool is_responsive = terminate_on_server(database, database->servers.primary, phase);
+    for (uint32_t i = 0; i < database->servers.n; i++)
+        if (i != database->servers.primary)
+            is_responsive = terminate_on_follower(database, i, phase) && is_responsive;
     TAILQ_FOREACH (access, &database->accesses, entry)
         n += access->phase == phase;
     bool is_clean = is_responsive && n > 0 && count_connections(database);

@@ -32,6 +32,9 @@ struct access {
     uint64_t revision;
     int64_t added_us, ending_us;
     int64_t moments[SERVERS_MAX]; /* When each server ran the termination, by its own clock; 0: not yet. */
+    /* The position in the primary's log that follows the REVOKE, or "" if the followers need not replay anything. */
+    char position[SERVER_POSITION_SIZE];
+    uint64_t generation; /* The generation of the servers to which `moments`, `position` and `cutoffs` refer. */
     /* UNLISTED: for each server, the time after which new connections cannot use the role; 0 if unknown. */
     int64_t cutoffs[SERVERS_MAX];
     /* Start times of the newest connection that was counted as a use of the grant, and of the newest connection that
@@ -74,6 +77,7 @@ struct database {
     struct active_grant *grants; /* A snapshot of the active grants, for the current round. */
     size_t n_grants;
     int64_t started_us, reconcile_us, use_us;
+    uint64_t generation;  /* The generation of the servers at the last round. */
     uint32_t stand_by_ms; /* Maximum delay until the servers need the next round; 0: no limit. */
     enum scan_phase scan;
     /* A Lapse lock blocks a grant. The thread polls while this is set, because no event reports that a lock was
@@ -99,6 +103,9 @@ bool database_has_role(const struct database *database, const char *account, con
 /* Processes the guard's pending notices. */
 void database_process_notices(struct database *database);
 
+/* Discards the evidence for the access if a server has restarted or the primary has changed since it was collected.
+ * Returns true in that case. */
+bool access_discard_stale_evidence(struct access *access);
 /* Terminates all ENDING accesses, including those that arrive meanwhile. Returns when each is gone or reported as
  * failed. */
 void database_terminate_pending(struct database *database);

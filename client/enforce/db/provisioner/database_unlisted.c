@@ -39,13 +39,22 @@ static bool on_connection(void *arg, const char *account, const char *listed_as,
 }
 
 /* Appends the ways in which the account may use the role on one server. A connection counts unless it began after the
- * account was first seen without the role. */
+ * account was first seen without the role. A follower must have replayed the primary's log up to that observation. */
 static lapse_result find_use_on(struct access *access, uint32_t i, char found[REMAINING_ACCESS_SIZE])
 {
     struct servers *servers = &access->database->servers;
     struct use_search search = {.access = access, .cutoff = access->cutoffs[i] == 0 ? INT64_MAX : access->cutoffs[i]};
     char sentence[3 * LIMIT_PROVISIONER_NAME + 160];
-    lapse_result result = servers->kind->list(servers->all[i].server, on_member, &search, &access->error);
+    lapse_result result = servers_require_replayed(servers, i, access->position, &access->error);
+    if (result.code == LAPSE_FAILED_PRECONDITION) {
+        access->cutoffs[i] = 0;
+        servers_append(found, access->error.message);
+        return lapse_ok();
+    }
+    if (lapse_is_ok(result))
+        result = servers->kind->list(servers->all[i].server, on_member, &search, &access->error);
+    if (lapse_is_ok(result) && i == servers->primary && access->cutoffs[i] == 0)
+        result = servers_log_position(servers, access->position, &access->error);
     if (lapse_is_ok(result))
         result = servers->kind->connections(servers->all[i].server, on_connection, &search, &access->error);
     servers_note(servers, i, result, &access->error);
@@ -69,14 +78,16 @@ static lapse_result find_use_on(struct access *access, uint32_t i, char found[RE
 /* Lists the ways in which the account may use the role. Returns false if a server failed. */
 static bool find_use(struct access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE])
 {
+    const struct servers *servers = &access->database->servers;
     if (!access_find_remaining(access, since_us, found))
         return false;
+    (void)access_discard_stale_evidence(access);
     if (found[0] != '\0') {
         memset(access->cutoffs, 0, sizeof access->cutoffs);
         return true;
     }
-    for (uint32_t i = 0; i < access->database->servers.n; i++)
-        if (!lapse_is_ok(find_use_on(access, i, found)))
+    for (uint32_t i = 0; i < servers->n; i++) /* The primary comes first. */
+        if (!lapse_is_ok(find_use_on(access, (servers->primary + i) % servers->n, found)))
             return false;
     return true;
 }
@@ -109,7 +120,7 @@ static bool step_access(struct access *access, int64_t since_us)
     char found[REMAINING_ACCESS_SIZE] = "";
     if (!is_given_again(access)) {
         access->at.is_known = database_has_role(access->database, access->at.account, NULL);
-        const lapse_result admitted = servers->kind->admit(servers->all[0].server, &access->at, &access->error);
+        const lapse_result admitted = servers->kind->admit(servers_primary(servers), &access->at, &access->error);
         if (lapse_is_ok(admitted)) {
             start_termination(access);
             return true;

@@ -4,6 +4,7 @@
  *
  * Data is passed in arguments and the environment, never through a shell. Exit code 0 means success, 75 means a
  * temporary failure that is retried, and any other code means a refusal. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -11,6 +12,7 @@
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <sysexits.h>
 #include <time.h>
@@ -18,10 +20,13 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/sha256.h"
 #include "client/enforce/db/provisioner/limits.h"
 #include "client/enforce/db/provisioner/server.h"
 
 #define OUTPUT_MAX (4u * 1024 * 1024)
+#define MARKER_PREFIX "LAPSE_BEGIN="
+#define MARKER_SIZE (sizeof MARKER_PREFIX + 2 * SHA256_BYTES)
 
 static const char search_path[] = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -153,15 +158,70 @@ static lapse_result run_program(const struct server *server, const char *const *
     return result;
 }
 
+/* --- Processes that an earlier `begin` has left ------------------------------------------------------------------- */
+
+/* Writes the environment variable that marks the processes of each `begin` for this access. They inherit it, so it also
+ * identifies a background job, and a program whose provisioner has crashed. */
+static void write_marker(const struct server *server, const struct server_access *access, char marker[MARKER_SIZE])
+{
+    const char *const names[] = {server->database->server, server->database->resource, access->account, access->role};
+    struct slice pieces[ARRAY_LEN(names)];
+    uint8_t hash[SHA256_BYTES];
+    for (size_t i = 0; i < ARRAY_LEN(names); i++)
+        pieces[i] = slice_of(names[i], strlen(names[i]) + 1);
+    sha256_of(pieces, ARRAY_LEN(pieces), hash);
+    slice_to_hex(slice_of(hash, sizeof hash), stpcpy(marker, MARKER_PREFIX));
+}
+
+/* Returns false for a process that has exited, and for another user's process, so no user can forge a marker. */
+static bool has_marker(pid_t pid, const char *marker)
+{
+    char path[32], *variable = NULL;
+    size_t size = 0;
+    struct stat owner;
+    bool is_found = false;
+    (void)snprintf(path, sizeof path, "/proc/%d/environ", (int)pid);
+    FILE *file = stat(path, &owner) == 0 && owner.st_uid == geteuid() ? fopen(path, "re") : NULL;
+    if (file == NULL)
+        return false;
+    while (!is_found && getdelim(&variable, &size, '\0', file) > 0)
+        is_found = strcmp(variable, marker) == 0;
+    free(variable);
+    (void)fclose(file);
+    return is_found;
+}
+
+/* Kills the marked processes. Returns FAILED_PRECONDITION if it found any, because they may not have exited yet. */
+static lapse_result kill_marked(const char *marker, struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    const struct dirent *entry;
+    DIR *processes = opendir("/proc");
+    if (processes == NULL)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot list the processes in /proc: %s", strerror(errno));
+    while ((entry = readdir(processes)) != NULL) {
+        const pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
+        if (pid <= 0 || !has_marker(pid, marker))
+            continue;
+        (void)kill(pid, SIGKILL);
+        result =
+            lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                       "process %d of an earlier \"begin\" has not exited yet, and may still grant the role", (int)pid);
+    }
+    (void)closedir(processes);
+    return result;
+}
+
 /* --- Operations --------------------------------------------------------------------------------------------------- */
 
+/* `marker` is an additional environment variable, or NULL. */
 static lapse_result run_verb(struct server *server, const char *verb, const struct server_access *access,
-                             const char *keeps, struct lapse_error *error)
+                             const char *keeps, const char *marker, struct lapse_error *error)
 {
     const char *const argv[] = {server->database->server, verb, access->account, access->role, NULL};
     char grant[64], subject[LIMIT_SUBJECT + 16], resource[LIMIT_RESOURCE + 16], action[LIMIT_ACTION + 16];
     char deadline[64], kept[32];
-    const char *const environment[] = {search_path, grant, subject, resource, action, deadline, kept, NULL};
+    const char *const environment[] = {search_path, grant, subject, resource, action, deadline, kept, marker, NULL};
     (void)snprintf(grant, sizeof grant, "LAPSE_GRANT=%s", access->grant);
     (void)snprintf(subject, sizeof subject, "LAPSE_SUBJECT=%s", access->subject);
     (void)snprintf(resource, sizeof resource, "LAPSE_RESOURCE=%s", server->database->resource);
@@ -177,21 +237,30 @@ static lapse_result admit_account(struct server *server, const struct server_acc
     return lapse_ok();
 }
 
-static lapse_result begin(struct server *server, const struct server_access *access, struct lapse_error *error)
+static lapse_result give_role(struct server *server, bool is_primary, const struct server_access *access,
+                              struct lapse_error *error)
 {
-    return run_verb(server, "begin", access, "", error);
+    char marker[MARKER_SIZE];
+    CHECK(is_primary);
+    write_marker(server, access, marker);
+    return run_verb(server, "begin", access, "", marker, error);
 }
 
-/* By exiting with 0, the program also asserts that the account's sessions are terminated. */
-static lapse_result end(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
-                        struct lapse_error *error)
+/* By exiting with 0, the program also asserts that the account's sessions are terminated. If a process of an earlier
+ * `begin` is found, the program runs now, and again after that process has exited. */
+static lapse_result terminate_access(struct server *server, bool is_primary, const struct server_end *ends, uint32_t n,
+                                     int64_t *moment, struct lapse_error *error)
 {
     static const char *const names[] = {"nothing", "account", "role"};
-    CHECK(n == 1);
-    lapse_result result = run_verb(server, "end", ends->access, names[ends->keeps], error);
-    if (lapse_is_ok(result))
+    char marker[MARKER_SIZE];
+    CHECK(is_primary && n == 1);
+    write_marker(server, ends->access, marker);
+    /* A delayed `begin` is harmless, and may be needed, while the account keeps the role. */
+    const lapse_result killed = ends->keeps == SERVER_KEEPS_ROLE ? lapse_ok() : kill_marked(marker, error);
+    const lapse_result result = run_verb(server, "end", ends->access, names[ends->keeps], NULL, error);
+    if (lapse_is_ok(result) && lapse_is_ok(killed))
         *moment = 1;
-    return result;
+    return lapse_is_ok(result) ? killed : result;
 }
 
 static lapse_result list_connections(struct server *server, server_connection_cb each, void *arg,
@@ -252,15 +321,16 @@ static bool describe_server(const char *address, char description[SERVER_DESCRIP
     return true;
 }
 
-const struct server_kind server_exec = {open_server,
-                                        admit_account,
-                                        begin,
-                                        end,
-                                        1,
-                                        list_connections,
-                                        find_remaining_access,
-                                        list_accesses,
-                                        check_setup,
-                                        NULL,
-                                        close_server,
-                                        .describe = describe_server};
+const struct server_kind server_exec = {
+    .open = open_server,
+    .admit = admit_account,
+    .begin = give_role,
+    .end = terminate_access,
+    .ends_max = 1,
+    .connections = list_connections,
+    .elsewhere = find_remaining_access,
+    .list = list_accesses,
+    .check = check_setup,
+    .close = close_server,
+    .describe = describe_server,
+};

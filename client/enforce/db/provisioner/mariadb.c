@@ -4,6 +4,7 @@
 #include <errmsg.h>
 #include <mysql.h>
 #include <mysqld_error.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +20,7 @@
 #define STATEMENT_SIZE 16384
 #define STATEMENTS_MAX (1024u * 1024)
 #define TIMEOUT_S (LIMIT_PROVISIONER_STATEMENT_MS / 1000)
+#define FENCE_WAIT_S "0.1" /* Time for an earlier connection to close after it was killed. */
 
 #define PREPARED_MAX 64u
 /* A transaction that stays prepared for at least this time is assumed not to be about to commit. */
@@ -33,11 +35,11 @@ struct prepared {
 
 struct server {
     const struct provisioner_database *database;
-    const char *follows; /* The server's address if it replicates the roles from another server, otherwise NULL. */
+    const char *follows; /* The address from a server.NAME setting, or NULL for the first server. */
     MYSQL *connection;   /* NULL if not connected. */
     /* A connection keeps the global privileges that its account had at login, so it is replaced when it lacks one. */
     bool must_reconnect;
-    char identity[SERVER_IDENTITY_SIZE];
+    bool has_fence_lock; /* A later fence finds this connection, so it may send a GRANT. */
     /* Sorted IDs of the connections whose listed account has been verified since the last termination. */
     int64_t *certain;
     size_t n_certain;
@@ -59,6 +61,7 @@ static void disconnect_server(struct server *server)
     if (server->connection != NULL)
         mysql_close(server->connection);
     server->connection = NULL;
+    server->has_fence_lock = false;
 }
 
 static void close_server(struct server *server)
@@ -77,9 +80,11 @@ static lapse_result convert_error(struct server *server, struct lapse_error *err
 {
     unsigned number = mysql_errno(server->connection);
     bool is_ours = number >= CR_MIN_ERROR && number <= CR_MAX_ERROR;
-    lapse_result result = lapse_fail(error, is_ours ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION, "MariaDB: %s",
+    /* The server is read-only during a switchover, and closes the connection after it was killed. */
+    bool is_temporary = is_ours || number == ER_OPTION_PREVENTS_STATEMENT || number == ER_CONNECTION_KILLED;
+    lapse_result result = lapse_fail(error, is_temporary ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION, "MariaDB: %s",
                                      mysql_error(server->connection));
-    if (is_ours)
+    if (is_temporary)
         disconnect_server(server);
     server->must_reconnect = server->must_reconnect || number == ER_SPECIFIC_ACCESS_DENIED_ERROR;
     return result;
@@ -136,6 +141,20 @@ static lapse_result execute_format(struct server *server, MYSQL_RES **rows, stru
     return execute_sql(server, sql, (size_t)len, rows, error);
 }
 
+#define VALUE_SIZE SERVER_POSITION_SIZE
+
+/* Runs a query that returns one value, and writes that value to `out`. NULL is written as "". */
+static lapse_result query_value(struct server *server, const char *sql, char out[VALUE_SIZE], struct lapse_error *error)
+{
+    MYSQL_RES *rows = NULL;
+    lapse_result result = execute_sql(server, sql, strlen(sql), &rows, error);
+    const MYSQL_ROW row = rows == NULL ? NULL : mysql_fetch_row(rows);
+    if (lapse_is_ok(result))
+        (void)snprintf(out, VALUE_SIZE, "%s", row == NULL || row[0] == NULL ? "" : row[0]);
+    mysql_free_result(rows);
+    return result;
+}
+
 /* user_privileges also lists other accounts if the caller may read the database mysql. */
 #define OWN_PRIVILEGES "information_schema.user_privileges WHERE BINARY REPLACE(GRANTEE, '''', '') = CURRENT_USER()"
 #define GLOBAL_PRIVILEGES "(SELECT GROUP_CONCAT(PRIVILEGE_TYPE) FROM " OWN_PRIVILEGES ")"
@@ -143,9 +162,16 @@ static lapse_result execute_format(struct server *server, MYSQL_RES **rows, stru
  * silently omits the connections of other accounts. */
 #define REQUIRE_PROCESS "SHOW ENGINE MyISAM STATUS; "
 
+/* Returns false if the server has closed the connection. An idle connection receives nothing else. */
+static bool is_connected(const struct server *server)
+{
+    return server->connection != NULL &&
+           poll(&(struct pollfd){.fd = mysql_get_socket(server->connection), .events = POLLIN}, 1, 0) == 0;
+}
+
 static lapse_result connect_server(struct server *server, struct lapse_error *error)
 {
-    if (server->connection != NULL && !server->must_reconnect)
+    if (is_connected(server) && !server->must_reconnect)
         return lapse_ok();
     disconnect_server(server);
     server->must_reconnect = false;
@@ -268,6 +294,28 @@ static void write_switch(struct server *server, const struct server_access *acce
     CHECK(len > 0 && (size_t)len < SWITCH_SIZE);
 }
 
+/* --- Earlier connections ------------------------------------------------------------------------------------------ */
+
+/* The fence name is a named lock. The server releases it only after the connection's last statement has finished. */
+static lapse_result fence_connections(struct server *server, struct lapse_error *error)
+{
+    char name[SERVER_FENCE_NAME_SIZE], sql[256], holder[VALUE_SIZE] = "", is_acquired[VALUE_SIZE] = "";
+    server_fence_name(server->database, name);
+    (void)snprintf(sql, sizeof sql, "SELECT IF(IS_USED_LOCK('%s') = CONNECTION_ID(), 0, IS_USED_LOCK('%s'))", name,
+                   name);
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result))
+        result = query_value(server, sql, holder, error);
+    if (!lapse_is_ok(result) || strcmp(holder, "0") == 0)
+        return result;
+    if (holder[0] != '\0') /* This fails if the connection has just closed. */
+        (void)execute_format(server, NULL, error, "KILL CONNECTION %lld", strtoll(holder, NULL, 10));
+    (void)snprintf(sql, sizeof sql, "SELECT GET_LOCK('%s', " FENCE_WAIT_S ")", name);
+    result = query_value(server, sql, is_acquired, error);
+    server->has_fence_lock = strcmp(is_acquired, "1") == 0;
+    return lapse_is_ok(result) && !server->has_fence_lock ? server_fail_unfenced(holder, error) : result;
+}
+
 /* --- Giving roles ------------------------------------------------------------------------------------------------- */
 
 /* Finds an account's other privileges, or a statement that it has been running for a second without a role from
@@ -369,17 +417,20 @@ static lapse_result admit_account(struct server *server, const struct server_acc
     return *hosts != '\0' || has_it ? server_refuse_role(access, error) : check_is_personal(server, access, &q, error);
 }
 
-static lapse_result give_role(struct server *server, const struct server_access *access, struct lapse_error *error)
+static lapse_result give_role(struct server *server, bool is_primary, const struct server_access *access,
+                              struct lapse_error *error)
 {
     char hosts[HOSTS_SIZE], at_login[SWITCH_SIZE];
     struct quoted q;
     lapse_result result = quote_names(server, access, &q, error);
-    if (lapse_is_ok(result) && server->follows == NULL)
+    if (lapse_is_ok(result) && is_primary && !server->has_fence_lock)
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "MariaDB: the connection does not hold the provisioner's lock");
+    if (lapse_is_ok(result) && is_primary)
         result = find_accounts(server, access, &q, hosts, error);
     if (!lapse_is_ok(result))
         return result;
     write_switch(server, access, &q, true, at_login);
-    if (server->follows != NULL)
+    if (!is_primary)
         return execute_format(server, NULL, error, "%s", at_login);
     return server->database->login
                ? execute_format(server, NULL, error, "%sGRANT %s TO %s; ALTER USER %s ACCOUNT UNLOCK", at_login, q.role,
@@ -390,32 +441,32 @@ static lapse_result give_role(struct server *server, const struct server_access 
 /* --- Termination -------------------------------------------------------------------------------------------------- */
 
 /* Appends the statements that must precede the termination of connections. */
-static lapse_result write_revoke(struct server *server, const struct quoted *q, enum server_keeps keeps,
-                                 struct buf *sql, struct lapse_error *error)
+static lapse_result write_revoke(struct server *server, bool is_primary, const struct quoted *q,
+                                 enum server_keeps keeps, struct buf *sql, struct lapse_error *error)
 {
     char hosts[HOSTS_SIZE] = "";
     lapse_result result = lapse_ok();
     if (keeps != SERVER_KEEPS_ROLE)
         result = find_hosts(server, q, true, hosts, error);
-    if (lapse_is_ok(result) && *hosts != '\0' && server->follows != NULL)
+    if (lapse_is_ok(result) && *hosts != '\0' && !is_primary)
         result =
             lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s on a replica", q->account, q->role);
     else if (lapse_is_ok(result) && *hosts != '\0')
         result = buf_printf(sql, "REVOKE %s FROM %s; ", q->role, hosts);
-    if (!lapse_is_ok(result) || keeps != SERVER_KEEPS_NOTHING || !server->database->login || server->follows != NULL)
+    if (!lapse_is_ok(result) || keeps != SERVER_KEEPS_NOTHING || !server->database->login || !is_primary)
         return result;
     result = find_hosts(server, q, false, hosts, error);
     return lapse_is_ok(result) && *hosts != '\0' ? buf_printf(sql, "ALTER USER %s ACCOUNT LOCK; ", hosts) : result;
 }
 
-static lapse_result write_end(struct server *server, const struct server_end *end, struct buf *sql,
+static lapse_result write_end(struct server *server, bool is_primary, const struct server_end *end, struct buf *sql,
                               struct lapse_error *error)
 {
     char at_login[SWITCH_SIZE];
     struct quoted q;
     lapse_result result = quote_names(server, end->access, &q, error);
     if (lapse_is_ok(result))
-        result = write_revoke(server, &q, end->keeps, sql, error);
+        result = write_revoke(server, is_primary, &q, end->keeps, sql, error);
     if (!lapse_is_ok(result))
         return result;
     write_switch(server, end->access, &q, false, at_login);
@@ -434,34 +485,43 @@ static lapse_result find_last_connection(struct server *server, int64_t *id, str
     return result.code == LAPSE_FAILED_PRECONDITION ? lapse_ok() : result;
 }
 
-static lapse_result end(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
-                        struct lapse_error *error)
+static lapse_result terminate_accesses(struct server *server, bool is_primary, const struct server_end *ends,
+                                       uint32_t n, int64_t *moment, struct lapse_error *error)
 {
+    struct lapse_error unfenced;
     struct buf sql;
+    /* If an earlier connection is still open, revoke the roles now, and again after it has closed. */
+    const lapse_result fenced = is_primary ? fence_connections(server, &unfenced) : lapse_ok();
+    if (fenced.code == LAPSE_UNAVAILABLE)
+        return lapse_fail(error, fenced.code, "%s", unfenced.message);
     buf_init(&sql, STATEMENTS_MAX);
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++)
-        result = write_end(server, &ends[i], &sql, error);
+        result = write_end(server, is_primary, &ends[i], &sql, error);
     if (lapse_is_ok(result))
         result = execute_sql(server, (const char *)sql.data, sql.len, NULL, error);
     buf_free(&sql);
     if (!lapse_is_ok(result))
         return result;
     server->n_certain = 0;
-    return find_last_connection(server, moment, error);
+    return lapse_is_ok(fenced) ? find_last_connection(server, moment, error)
+                               : lapse_fail(error, fenced.code, "%s", unfenced.message);
 }
 
 /* --- Attributing connections to accounts -------------------------------------------------------------------------- */
 
 /* Inside a routine or trigger that runs with its definer's privileges, a connection is listed and killed under the
  * definer's name. performance_schema shows the login user, if it is enabled. Otherwise the listed account is reliable
- * only while the connection sleeps, or if no account that could be a definer has exactly that host. */
+ * only while the connection sleeps, or if no account that could be a definer has exactly that host. During a change of
+ * user, a connection is listed under the name that it claims, and regains its role if the authentication fails. A
+ * connection that is logging in has no role unless it is listed under its own name, and unlike an event it has no
+ * database. */
 #define CONNECTIONS                                                                                                    \
     REQUIRE_PROCESS                                                                                                    \
-    "SELECT COALESCE(%s, p.user), p.id, %s IS NULL AND p.command <> 'Sleep' AND p.id <> CONNECTION_ID() AND EXISTS "   \
-    "(SELECT * FROM mysql.user u WHERE u.User = p.user AND COALESCE(p.host, '') IN (u.Host, CONCAT(u.Host, ':', "      \
-    "SUBSTRING_INDEX(p.host, ':', -1)))), p.user, p.command = 'Killed' FROM information_schema.processlist p%s "       \
-    "ORDER BY p.id"
+    "SELECT COALESCE(%s, p.user), p.id, %s IS NULL AND p.command <> 'Sleep' AND p.id <> CONNECTION_ID() AND NOT "      \
+    "(p.command = 'Connect' AND p.db IS NULL) AND (p.command = 'Change user' OR EXISTS (SELECT * FROM mysql.user u "   \
+    "WHERE u.User = p.user AND COALESCE(p.host, '') IN (u.Host, CONCAT(u.Host, ':', SUBSTRING_INDEX(p.host, ':', "     \
+    "-1))))), p.user, p.command = 'Killed' FROM information_schema.processlist p%s ORDER BY p.id"
 #define LOGGED_IN " LEFT JOIN performance_schema.threads t ON t.PROCESSLIST_ID = p.id"
 
 static int compare_ids(const void *a, const void *b)
@@ -486,7 +546,7 @@ static lapse_result list_connections(struct server *server, server_connection_cb
 {
     MYSQL_RES *rows = NULL;
     MYSQL_ROW row;
-    char what[64 + LIMIT_PROVISIONER_NAME];
+    char what[128 + LIMIT_PROVISIONER_NAME];
     lapse_result result = query_connections(server, &rows, error);
     if (!lapse_is_ok(result))
         return result;
@@ -496,7 +556,9 @@ static lapse_result list_connections(struct server *server, server_connection_cb
         int64_t id = strtoll(row[1], NULL, 10);
         bool is_certain = *row[2] == '0' || (server->n_certain > 0 && bsearch(&id, server->certain, server->n_certain,
                                                                               sizeof id, compare_ids) != NULL);
-        (void)snprintf(what, sizeof what, "connection %s, listed as %s,", row[1], row[3]);
+        (void)snprintf(what, sizeof what,
+                       "connection %s, which may be in a routine or a change of user and is listed as %s,", row[1],
+                       row[3]);
         bool has_to_end = each(arg, is_certain ? row[0] : NULL, what, id);
         if (has_to_end && is_certain && *row[4] == '0') {
             /* This connection escaped KILL CONNECTION USER inside a routine with its definer's privileges, so kill it
@@ -654,20 +716,81 @@ static lapse_result find_remaining_access(struct server *server, const struct se
         return find_remnants(server, access, each, arg, error);
     lapse_result result =
         connect_with_current_privileges(server, error); /* SHOW VIEW decides which views are listed. */
-    return lapse_is_ok(result) && server->follows == NULL ? find_leftovers(server, each, arg, error) : result;
+    return lapse_is_ok(result) ? find_leftovers(server, each, arg, error) : result;
 }
 
-static lapse_result other_servers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+/* The server lists replicas only by their host, so `managed` is always "". */
+static lapse_result other_servers(struct server *server, const char *managed, server_fault_cb each, void *arg,
+                                  struct lapse_error *error)
+{
+    (void)managed;
+    lapse_result result = connect_with_current_privileges(server, error);
+    return lapse_is_ok(result) ? find_other_servers(server, each, arg, error) : result;
+}
+
+/* --- Replication -------------------------------------------------------------------------------------------------- */
+
+#define STATUS(name) "(SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = '" name "')"
+
+/* A replica whose replication was stopped may accept writes too. A server from a server.NAME setting therefore counts
+ * as a primary only if a replica is connected to it. */
+static lapse_result identify_server(struct server *server, struct server_identity *identity, struct lapse_error *error)
 {
     MYSQL_RES *rows = NULL;
     lapse_result result = connect_server(server, error);
     if (lapse_is_ok(result))
-        result = execute_format(server, &rows, error, "SELECT CONCAT_WS(' ', @@hostname, @@port, @@server_id)");
-    if (lapse_is_ok(result))
-        server_compare_identity(server->identity, mysql_fetch_row(rows)[0], each, arg);
+        result = execute_format(server, &rows, error,
+                                "SELECT CONCAT_WS(' ', @@server_id, @@port, @@hostname), @@read_only IN ('0', 'OFF') "
+                                "AND " STATUS("SLAVES_RUNNING") " = 0 AND (%d OR " STATUS("SLAVES_CONNECTED") " > 0)",
+                                server->follows == NULL);
+    if (!lapse_is_ok(result))
+        return result;
+    const MYSQL_ROW row = mysql_fetch_row(rows);
+    (void)snprintf(identity->instance, sizeof identity->instance, "%s", row[0]);
+    identity->is_primary = row[1] != NULL && *row[1] == '1';
     mysql_free_result(rows);
-    return lapse_is_ok(result) ? find_other_servers(server, each, arg, error) : result;
+    return result;
 }
+
+/* Writes the last GTID of the provisioner's replication domain, or "none" if the server has logged nothing. */
+static lapse_result read_log_position(struct server *server, char position[SERVER_POSITION_SIZE],
+                                      struct lapse_error *error)
+{
+    lapse_result result = connect_server(server, error);
+    if (!lapse_is_ok(result))
+        return result;
+    return query_value(server,
+                       "SELECT COALESCE(NULLIF(REGEXP_SUBSTR(@@gtid_binlog_pos, CONCAT('(?<![0-9-])', "
+                       "@@gtid_domain_id, '-[0-9]+-[0-9]+')), ''), 'none')",
+                       position, error);
+}
+
+/* On a Galera node, wsrep_sync_wait makes a query wait for all transactions that the cluster has committed. A former
+ * primary has its own transactions only in its binary log. */
+static lapse_result has_replayed(struct server *server, const char *position, bool *is_replayed,
+                                 struct lapse_error *error)
+{
+    char value[VALUE_SIZE] = "", quoted[2 * SERVER_POSITION_SIZE + 3], sql[128 + 2 * sizeof quoted];
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result))
+        result = query_value(server, "SELECT " STATUS("WSREP_CLUSTER_SIZE") " > 0", value, error);
+    if (!lapse_is_ok(result))
+        return result;
+    quote_text(server->connection, position, quoted);
+    if (strcmp(value, "1") == 0)
+        strcpy(sql, "SET wsrep_sync_wait = 1; SELECT COUNT(*) > 0 FROM mysql.roles_mapping");
+    else if (strcmp(position, "none") == 0)
+        strcpy(sql, "SELECT 1");
+    else
+        (void)snprintf(sql, sizeof sql, "SELECT MASTER_GTID_WAIT(%s, 0) = 0 OR FIND_IN_SET(%s, @@gtid_binlog_pos) > 0",
+                       quoted, quoted);
+    result = query_value(server, sql, value, error);
+    if (lapse_is_ok(result))
+        *is_replayed = strcmp(value, "1") == 0;
+    return result;
+}
+
+/* ---- Its location */
 
 /* The option file selects the server, so the description has the file's lines that name a host, a port or a socket. */
 static bool describe_server(const char *address, char description[SERVER_DESCRIPTION_SIZE])
@@ -834,11 +957,11 @@ static lapse_result check_setup(struct server *server, server_fault_cb each, voi
     if (lapse_is_ok(result))
         result = check_self(server, each, arg, error);
     if (lapse_is_ok(result))
-        result = other_servers(server, each, arg, error);
-    if (lapse_is_ok(result))
-        result = find_remaining_access(server, NULL, each, arg, error);
+        result = other_servers(server, "", each, arg, error);
     if (server->follows != NULL)
         return result;
+    if (lapse_is_ok(result))
+        result = find_remaining_access(server, NULL, each, arg, error);
     if (lapse_is_ok(result))
         result = check_read_access(server, each, arg, error);
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
@@ -865,17 +988,22 @@ static lapse_result list_privileged_accounts(struct server *server, server_fault
     return report_rows(rows, result, each, arg);
 }
 
-const struct server_kind server_mariadb = {open_server,
-                                           admit_account,
-                                           give_role,
-                                           end,
-                                           SERVER_ENDS_MAX,
-                                           list_connections,
-                                           find_remaining_access,
-                                           list_accesses,
-                                           check_setup,
-                                           list_privileged_accounts,
-                                           close_server,
-                                           NULL,
-                                           other_servers,
-                                           describe_server};
+const struct server_kind server_mariadb = {
+    .open = open_server,
+    .admit = admit_account,
+    .fence = fence_connections,
+    .begin = give_role,
+    .end = terminate_accesses,
+    .ends_max = SERVER_ENDS_MAX,
+    .connections = list_connections,
+    .elsewhere = find_remaining_access,
+    .list = list_accesses,
+    .check = check_setup,
+    .others = list_privileged_accounts,
+    .close = close_server,
+    .other_servers = other_servers,
+    .identify = identify_server,
+    .log_position = read_log_position,
+    .has_replayed = has_replayed,
+    .describe = describe_server,
+};

@@ -22,7 +22,12 @@
 #define UNDEFINED_OBJECT "42704"   /* The role does not exist. */
 #define LOCK_NOT_AVAILABLE "55P03" /* A lock was not acquired within LOCK_MS. */
 #define OUT_OF_MEMORY "53200"      /* Also reported when the lock table is full. */
+#define READ_ONLY "25006"          /* The server is a standby, or is being demoted. */
+#define NO_PRIVILEGE "42501"
 #define LOCK_MS 300u
+/* A backend that delays a termination is woken after it has been starting for this time (see wake_backend). A login
+ * normally takes milliseconds. */
+#define STARTING_MS 750
 /* Interval between attempts to open the reserve connection (see stand_by). Each attempt delays terminations. */
 #define RESERVE_RETRY_MS 30000
 
@@ -31,11 +36,21 @@ struct faults {
     void *arg;
 };
 
+/* A backend that has authenticated, but that pg_stat_activity may not list under its account yet. */
+struct starting_backend {
+    char pid[16], transaction[32]; /* Together, they identify the backend's startup. */
+    int64_t began;                 /* The server's time at the first poll that found the backend. */
+    int64_t wake_ms;               /* The time from which the backend may be woken. */
+    bool is_superuser;
+};
+
 struct server {
     const struct provisioner_database *database;
-    const char *follows; /* The server's address if it replicates the roles from another server, otherwise NULL. */
-    PGconn *connection;  /* NULL if not connected. */
-    char identity[SERVER_IDENTITY_SIZE];
+    const char *follows;               /* The address from a server.NAME setting, or NULL for the first server. */
+    PGconn *connection;                /* NULL if not connected. */
+    bool has_fence_name;               /* A later fence finds this connection, so it may send a GRANT. */
+    struct starting_backend *starting; /* The result of the last poll. */
+    int n_starting;
     char state[6]; /* SQLSTATE of the last error. */
     /* The reserve connection, which holds the locks that a termination needs while any role is given; or NULL. See
      * stand_by(). */
@@ -55,6 +70,7 @@ static void disconnect_server(struct server *server)
 {
     PQfinish(server->connection);
     server->connection = NULL;
+    server->has_fence_name = false;
 }
 
 static void close_server(struct server *server)
@@ -63,6 +79,7 @@ static void close_server(struct server *server)
         return;
     close_server(server->reserve);
     disconnect_server(server);
+    free(server->starting);
     free(server);
 }
 
@@ -92,9 +109,12 @@ static lapse_result await_result(struct server *server, int sent, PGresult **out
     } else if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) {
         const char *state = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
         (void)snprintf(server->state, sizeof server->state, "%s", state == NULL ? "" : state);
-        result = convert_error(LAPSE_FAILED_PRECONDITION, PQresultErrorMessage(answer), error);
-        if (PQtransactionStatus(server->connection) != PQTRANS_IDLE)
-            disconnect_server(server); /* Disconnecting rolls the transaction back. */
+        const bool is_read_only = strcmp(server->state, READ_ONLY) == 0;
+        result = convert_error(is_read_only ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
+                               PQresultErrorMessage(answer), error);
+        /* Disconnecting rolls the transaction back, and lets an address with several hosts lead to the new primary. */
+        if (is_read_only || PQtransactionStatus(server->connection) != PQTRANS_IDLE)
+            disconnect_server(server);
     }
     if (lapse_is_ok(result) && out != NULL)
         *out = answer;
@@ -103,20 +123,35 @@ static lapse_result await_result(struct server *server, int sent, PGresult **out
     return result;
 }
 
-/* Sets search_path to pg_catalog, so that no user's schema can shadow the names in these statements. */
+/* Returns false if the server has closed the connection, as it does when it restarts. The first read receives its last
+ * message, and the second one the end of the stream. */
+static bool is_connected(const struct server *server)
+{
+    return server->connection != NULL && PQconsumeInput(server->connection) && PQconsumeInput(server->connection) &&
+           PQstatus(server->connection) == CONNECTION_OK;
+}
+
+/* Sets search_path to pg_catalog, so that no user's schema can shadow the names in these statements. Disables
+ * asynchronous commits, so that a crash of the server cannot undo a REVOKE, and the flushed log includes it. */
 static lapse_result connect_server(struct server *server, struct lapse_error *error)
 {
-    char sql[128];
-    if (server->connection != NULL && PQstatus(server->connection) == CONNECTION_OK)
+    char sql[256];
+    if (is_connected(server))
         return lapse_ok();
     disconnect_server(server);
     lapse_result result = connect_postgresql(server->follows == NULL ? server->database->server : server->follows,
                                              "lapse provisioner", &server->connection, error);
     if (!lapse_is_ok(result))
         return result;
-    (void)snprintf(sql, sizeof sql, "SET statement_timeout = %u; SET lock_timeout = %u; SET search_path = pg_catalog",
+    (void)snprintf(sql, sizeof sql,
+                   "SET statement_timeout = %u; SET lock_timeout = %u; SET search_path = pg_catalog; SELECT "
+                   "set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'local'), "
+                   "false)",
                    LIMIT_PROVISIONER_STATEMENT_MS, LOCK_MS);
-    return await_result(server, PQsendQuery(server->connection, sql), NULL, error);
+    result = await_result(server, PQsendQuery(server->connection, sql), NULL, error);
+    if (!lapse_is_ok(result))
+        disconnect_server(server);
+    return result;
 }
 
 /* Runs one statement with up to two string parameters. */
@@ -213,6 +248,28 @@ static uint32_t stand_by(struct server *server, bool is_needed)
     return PG_LOCKS_YIELD_MS;
 }
 
+/* --- Earlier connections ------------------------------------------------------------------------------------------ */
+
+/* The fence name is the application_name. It counts only for the provisioner's own account, so no user can forge it. */
+static lapse_result fence_connections(struct server *server, struct lapse_error *error)
+{
+    static const char sql[] = "SELECT pid, pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = "
+                              "session_user AND application_name = $1 AND pid <> pg_backend_pid()";
+    char name[SERVER_FENCE_NAME_SIZE];
+    PGresult *rows = NULL;
+    server_fence_name(server->database, name);
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result) && !server->has_fence_name)
+        result = execute_format(server, NULL, error, "SET application_name = '%s'", name);
+    server->has_fence_name = lapse_is_ok(result);
+    if (lapse_is_ok(result))
+        result = run_query(server, sql, name, NULL, &rows, error);
+    if (lapse_is_ok(result) && PQntuples(rows) > 0)
+        result = server_fail_unfenced(PQgetvalue(rows, 0, 0), error);
+    PQclear(rows);
+    return result;
+}
+
 /* --- Giving roles ------------------------------------------------------------------------------------------------- */
 
 /* Checks whether the account has the role for another reason, in which case it would outlast the grant. Inheritance
@@ -279,12 +336,13 @@ static lapse_result admit_account(struct server *server, const struct server_acc
     return lapse_is_ok(result) ? check_is_personal(server, access, error) : result;
 }
 
-static lapse_result give_role(struct server *server, const struct server_access *access, struct lapse_error *error)
+static lapse_result give_role(struct server *server, bool is_primary, const struct server_access *access,
+                              struct lapse_error *error)
 {
     struct quoted q;
     char until[32];
     (void)stand_by(server, true); /* Reserve the locks before the user can exhaust them. */
-    if (server->follows != NULL)
+    if (!is_primary)
         return lapse_ok();
     lapse_result result = quote_names(server, access, &q, error);
     if (!lapse_is_ok(result))
@@ -295,7 +353,9 @@ static lapse_result give_role(struct server *server, const struct server_access 
     if (access->deadline_ms == 0 || gmtime_r(&deadline_s, &tm) == NULL ||
         strftime(until, sizeof until, "%Y-%m-%d %H:%M:%S+00", &tm) == 0)
         (void)snprintf(until, sizeof until, "infinity");
-    if (server->database->login)
+    if (!server->has_fence_name)
+        result = convert_error(LAPSE_UNAVAILABLE, "the connection was lost", error);
+    else if (server->database->login)
         result = execute_format(server, NULL, error, "GRANT %s TO %s; ALTER ROLE %s LOGIN VALID UNTIL '%s'", q.role,
                                 q.account, q.account, until);
     else
@@ -304,19 +364,90 @@ static lapse_result give_role(struct server *server, const struct server_access 
     return result;
 }
 
-/* --- Termination -------------------------------------------------------------------------------------------------- */
+/* --- Starting backends -------------------------------------------------------------------------------------------- */
 
 #define MICROSECONDS(time) "(extract(epoch FROM " time ") * 1000000)::bigint"
-#define END_SESSIONS                                                                                                   \
-    "SELECT " MICROSECONDS("clock_timestamp()") ", count(pg_terminate_backend(pid)) FROM pg_stat_activity "            \
-                                                "WHERE usename "
+#define NOW_US MICROSECONDS("clock_timestamp()")
+#define STARTED_US MICROSECONDS("pg_postmaster_start_time()")
+
+/* A backend can assume a role during its startup, before pg_stat_activity lists it. It holds this lock on its database
+ * from its authentication until it is listed. Acquiring the lock refreshes its catalog caches, so a backend that does
+ * not hold the lock yet will see every committed REVOKE. */
+#define STARTUP_LOCKS                                                                                                  \
+    "pg_locks WHERE locktype = 'object' AND classid = 'pg_database'::regclass AND mode = 'RowExclusiveLock' AND "      \
+    "granted"
+
+static struct starting_backend find_starting(const struct server *server, const char *pid, const char *transaction,
+                                             int64_t now)
+{
+    struct starting_backend added = {.began = now, .wake_ms = clock_boot_ms() + STARTING_MS};
+    for (int i = 0; i < server->n_starting; i++)
+        if (strcmp(server->starting[i].pid, pid) == 0 && strcmp(server->starting[i].transaction, transaction) == 0)
+            return server->starting[i];
+    (void)snprintf(added.pid, sizeof added.pid, "%s", pid);
+    (void)snprintf(added.transaction, sizeof added.transaction, "%s", transaction);
+    return added;
+}
+
+/* Updates the list of starting backends. Sets `*now` to a time after the start of each of them. */
+static lapse_result poll_starting(struct server *server, int64_t *now, struct lapse_error *error)
+{
+    static const char sql[] = "SELECT pid, virtualtransaction, NULL FROM " STARTUP_LOCKS
+                              " UNION ALL SELECT NULL, NULL, " NOW_US " ORDER BY 1";
+    PGresult *rows = NULL;
+    lapse_result result = run_query(server, sql, NULL, NULL, &rows, error);
+    if (!lapse_is_ok(result))
+        return result;
+    const int n = PQntuples(rows) - 1;
+    struct starting_backend *starting = mem_calloc((size_t)n + 1, sizeof *starting);
+    *now = strtoll(PQgetvalue(rows, n, 2), NULL, 10);
+    for (int i = 0; i < n; i++)
+        starting[i] = find_starting(server, PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1), *now);
+    free(server->starting);
+    server->starting = starting;
+    server->n_starting = n;
+    PQclear(rows);
+    return result;
+}
+
+/* Any user can make a backend sleep in its startup for half an hour, with post_auth_delay. It must not be terminated,
+ * because its account is unknown. A cancel request interrupts the sleep, and the backend discards the request when it
+ * waits for its first statement. A backend that waits for a lock would fail instead, so it gets no request. */
+static void wake_backend(struct server *server, struct starting_backend *backend)
+{
+    static const char may_signal[] = "SELECT WHERE pg_has_role('pg_signal_backend', 'USAGE') AND "
+                                     "has_function_privilege('pg_cancel_backend(int)', 'EXECUTE')";
+    static const char cancel[] = "SELECT pg_cancel_backend(pid) FROM " STARTUP_LOCKS " AND pid = $1 AND "
+                                 "virtualtransaction = $2 AND pg_blocking_pids($1) = '{}'";
+    struct lapse_error ignored;
+    PGresult *rows = NULL;
+    backend->wake_ms = clock_boot_ms() + STARTING_MS;
+    if (lapse_is_ok(run_query(server, may_signal, NULL, NULL, &rows, &ignored)) && PQntuples(rows) == 1 &&
+        !lapse_is_ok(run_query(server, cancel, backend->pid, backend->transaction, NULL, &ignored)))
+        /* A superuser has every role, so find_remnants reports the account if it is one. */
+        backend->is_superuser = strcmp(server->state, NO_PRIVILEGE) == 0;
+    PQclear(rows);
+}
+
+static void list_starting(struct server *server, server_connection_cb each, void *arg)
+{
+    char what[64];
+    for (int i = 0; i < server->n_starting; i++) {
+        struct starting_backend *backend = &server->starting[i];
+        (void)snprintf(what, sizeof what, "process %s, which is still starting,", backend->pid);
+        if (!backend->is_superuser && each(arg, NULL, what, backend->began) && clock_boot_ms() >= backend->wake_ms)
+            wake_backend(server, backend);
+    }
+}
+
+/* --- Termination -------------------------------------------------------------------------------------------------- */
+
+#define END_SESSIONS "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE usename "
 
 static lapse_result write_revoke(const struct server *server, const struct quoted *q, enum server_keeps keeps,
                                  struct buf *sql)
 {
     lapse_result result = lapse_ok();
-    if (server->follows != NULL)
-        return result;
     if (keeps != SERVER_KEEPS_ROLE)
         result = buf_printf(sql, "REVOKE %s FROM %s; ", q->role, q->account);
     if (lapse_is_ok(result) && keeps == SERVER_KEEPS_NOTHING && server->database->login)
@@ -324,8 +455,8 @@ static lapse_result write_revoke(const struct server *server, const struct quote
     return result;
 }
 
-/* Checks that the revocation has replicated, because an account that still has the role on a standby could reconnect
- * there. */
+/* Checks that the accounts lack the roles on a standby. Its log position does not show that if it follows another
+ * primary. */
 static lapse_result check_has_arrived(struct server *server, const struct server_end *ends, uint32_t n,
                                       struct lapse_error *error)
 {
@@ -348,8 +479,8 @@ static lapse_result check_has_arrived(struct server *server, const struct server
 /* Writes "BEGIN; REVOKE ...; COMMIT; SELECT ... WHERE usename IN (...)". `is_held` means that an open transaction
  * blocks the REVOKE. That transaction may be the user's own, for example with ALTER ROLE dev1 PASSWORD, so the
  * connections are then also terminated before the REVOKE. */
-static lapse_result write_ends(struct server *server, const struct server_end *ends, uint32_t n, bool is_held,
-                               struct buf *sql, struct lapse_error *error)
+static lapse_result write_ends(struct server *server, bool is_primary, const struct server_end *ends, uint32_t n,
+                               bool is_held, struct buf *sql, struct lapse_error *error)
 {
     struct buf names, revokes;
     struct quoted q;
@@ -360,7 +491,8 @@ static lapse_result write_ends(struct server *server, const struct server_end *e
         result = quote_names(server, ends[i].access, &q, error);
         if (!lapse_is_ok(result))
             break;
-        result = write_revoke(server, &q, ends[i].keeps, &revokes);
+        if (is_primary)
+            result = write_revoke(server, &q, ends[i].keeps, &revokes);
         if (lapse_is_ok(result))
             result = buf_printf(&names, "%s%s", i == 0 ? "" : ", ", q.name);
         free_quoted(&q);
@@ -375,14 +507,14 @@ static lapse_result write_ends(struct server *server, const struct server_end *e
     return result;
 }
 
-static lapse_result send_terminations(struct server *server, const struct server_end *ends, uint32_t n, bool is_held,
-                                      PGresult **rows, struct lapse_error *error)
+static lapse_result send_terminations(struct server *server, bool is_primary, const struct server_end *ends, uint32_t n,
+                                      bool is_held, struct lapse_error *error)
 {
     struct buf sql;
     buf_init(&sql, 2 * STATEMENTS_MAX);
-    lapse_result result = write_ends(server, ends, n, is_held, &sql, error);
+    lapse_result result = write_ends(server, is_primary, ends, n, is_held, &sql, error);
     if (lapse_is_ok(result))
-        result = await_result(server, PQsendQuery(server->connection, (const char *)sql.data), rows, error);
+        result = await_result(server, PQsendQuery(server->connection, (const char *)sql.data), NULL, error);
     buf_free(&sql);
     return result;
 }
@@ -401,37 +533,127 @@ static void terminate_by_reserve(struct server *reserve, const struct server_end
     }
 }
 
-static lapse_result terminate_accesses(struct server *server, const struct server_end *ends, uint32_t n,
-                                       int64_t *moment, struct lapse_error *error)
+static lapse_result terminate_accesses(struct server *server, bool is_primary, const struct server_end *ends,
+                                       uint32_t n, int64_t *moment, struct lapse_error *error)
 {
-    PGresult *rows = NULL;
-    lapse_result result = server->follows == NULL ? lapse_ok() : check_has_arrived(server, ends, n, error);
+    struct lapse_error unfenced;
+    /* If an earlier connection is still open, revoke the roles now, and again after it has closed. */
+    const lapse_result fenced = is_primary ? fence_connections(server, &unfenced) : lapse_ok();
+    lapse_result result = is_primary ? lapse_ok() : check_has_arrived(server, ends, n, error);
+    if (fenced.code == LAPSE_UNAVAILABLE)
+        result = lapse_fail(error, fenced.code, "%s", unfenced.message);
     if (lapse_is_ok(result))
-        result = send_terminations(server, ends, n, false, &rows, error);
-    if (!lapse_is_ok(result) && strcmp(server->state, LOCK_NOT_AVAILABLE) == 0)
-        result = send_terminations(server, ends, n, true, &rows, error);
+        result = send_terminations(server, is_primary, ends, n, false, error);
+    if (result.code == LAPSE_FAILED_PRECONDITION && strcmp(server->state, LOCK_NOT_AVAILABLE) == 0)
+        result = send_terminations(server, is_primary, ends, n, true, error);
     /* A full lock table makes both statements and new connections fail. */
     if (server->reserve != NULL && (result.code == LAPSE_UNAVAILABLE || strcmp(server->state, OUT_OF_MEMORY) == 0))
         terminate_by_reserve(server->reserve, ends, n);
     /* If the role was dropped, there is nothing to revoke, but connections may remain. */
-    if (!lapse_is_ok(result) && n == 1 && strcmp(server->state, UNDEFINED_OBJECT) == 0)
-        result = run_query(server, END_SESSIONS "= $1", ends->access->account, NULL, &rows, error);
+    if (result.code == LAPSE_FAILED_PRECONDITION && n == 1 && strcmp(server->state, UNDEFINED_OBJECT) == 0)
+        result = run_query(server, END_SESSIONS "= $1", ends->access->account, NULL, NULL, error);
+    if (lapse_is_ok(result) && !lapse_is_ok(fenced))
+        result = lapse_fail(error, fenced.code, "%s", unfenced.message);
+    return lapse_is_ok(result) ? poll_starting(server, moment, error) : result;
+}
+
+/* Appends to an array literal such as {"dev1","orders_read"}. */
+static void append_name(struct buf *array, const char *name)
+{
+    bool is_first = array->len == 0;
+    CHECK(lapse_is_ok(buf_printf(array, "%s\"", is_first ? "{" : ",")));
+    for (; *name != '\0'; name++)
+        CHECK(lapse_is_ok(buf_printf(array, "%s%c", *name == '"' || *name == '\\' ? "\\" : "", *name)));
+    CHECK(lapse_is_ok(buf_printf(array, "\"")));
+}
+
+static const char *end_array(struct buf *array)
+{
+    CHECK(lapse_is_ok(buf_append(array, array->len == 0 ? "{}" : "}", array->len == 0 ? 3 : 2)));
+    return (const char *)array->data;
+}
+
+#define BACKEND_ID "concat(pid, ' ', backend_start)" /* Unlike a PID, it is never reused. */
+
+/* Reads the starting backends before pg_stat_activity. A backend is listed there before it releases its startup lock,
+ * so it cannot be missing from both. */
+static lapse_result list_connections(struct server *server, server_connection_cb each, void *arg,
+                                     struct lapse_error *error)
+{
+    static const char list[] =
+        "SELECT usename, " MICROSECONDS("backend_start") ", " BACKEND_ID
+                                                         " FROM pg_stat_activity WHERE usename IS NOT NULL";
+    /* A superuser's backend would make the statement fail for all accounts. */
+    static const char terminate[] = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity a JOIN pg_roles r ON r.oid "
+                                    "= a.usesysid WHERE NOT r.rolsuper AND " BACKEND_ID " = ANY ($1::text[])";
+    struct lapse_error ignored;
+    struct buf escaped;
+    PGresult *rows = NULL;
+    int64_t now;
+    lapse_result result = poll_starting(server, &now, error);
     if (lapse_is_ok(result))
-        *moment = strtoll(PQgetvalue(rows, 0, 0), NULL, 10);
+        result = run_query(server, list, NULL, NULL, &rows, error);
+    if (!lapse_is_ok(result))
+        return result;
+    buf_init(&escaped, STATEMENTS_MAX);
+    for (int i = 0; i < PQntuples(rows); i++)
+        if (each(arg, PQgetvalue(rows, i, 0), "", strtoll(PQgetvalue(rows, i, 1), NULL, 10)) &&
+            escaped.len < STATEMENTS_MAX / 2)
+            append_name(&escaped, PQgetvalue(rows, i, 2));
+    PQclear(rows);
+    if (escaped.len > 0)
+        (void)run_query(server, terminate, end_array(&escaped), NULL, NULL, &ignored);
+    buf_free(&escaped);
+    list_starting(server, each, arg);
+    return result;
+}
+
+/* --- Replication -------------------------------------------------------------------------------------------------- */
+
+static lapse_result identify_server(struct server *server, struct server_identity *identity, struct lapse_error *error)
+{
+    static const char sql[] =
+        "SELECT concat_ws(' ', system_identifier, extract(epoch FROM pg_postmaster_start_time())), concat_ws(' ', "
+        "system_identifier, inet_server_addr(), current_setting('port')), CASE WHEN NOT pg_is_in_recovery() THEN "
+        "left(pg_walfile_name(pg_current_wal_lsn()), 8) END, (SELECT coalesce(substring(conninfo FROM "
+        "'\\mapplication_name=(\\S+)'), substring(conninfo FROM 'fallback_application_name=(\\S+)')) FROM "
+        "pg_stat_wal_receiver), " STARTED_US ", " NOW_US " FROM pg_control_system()";
+    PGresult *rows = NULL;
+    lapse_result result = run_query(server, sql, NULL, NULL, &rows, error);
+    if (!lapse_is_ok(result))
+        return result;
+    (void)snprintf(identity->instance, sizeof identity->instance, "%s", PQgetvalue(rows, 0, 0));
+    (void)snprintf(identity->endpoint, sizeof identity->endpoint, "%s", PQgetvalue(rows, 0, 1));
+    (void)snprintf(identity->timeline, sizeof identity->timeline, "%s", PQgetvalue(rows, 0, 2));
+    (void)snprintf(identity->standby_name, sizeof identity->standby_name, "%s", PQgetvalue(rows, 0, 3));
+    identity->is_primary = identity->timeline[0] != '\0';
+    identity->started_us = strtoll(PQgetvalue(rows, 0, 4), NULL, 10);
+    identity->seen_us = strtoll(PQgetvalue(rows, 0, 5), NULL, 10);
     PQclear(rows);
     return result;
 }
 
-static lapse_result list_connections(struct server *server, server_connection_cb each, void *arg,
-                                     struct lapse_error *error)
+/* The insert position would be later, but a standby of an idle primary may never reach it. */
+static lapse_result read_log_position(struct server *server, char position[SERVER_POSITION_SIZE],
+                                      struct lapse_error *error)
 {
     PGresult *rows = NULL;
-    lapse_result result = run_query(server,
-                                    "SELECT usename, " MICROSECONDS("backend_start") " FROM pg_stat_activity "
-                                                                                     "WHERE usename IS NOT NULL",
-                                    NULL, NULL, &rows, error);
-    for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++)
-        (void)each(arg, PQgetvalue(rows, i, 0), "", strtoll(PQgetvalue(rows, i, 1), NULL, 10));
+    lapse_result result = run_query(server, "SELECT pg_current_wal_flush_lsn()", NULL, NULL, &rows, error);
+    if (lapse_is_ok(result))
+        (void)snprintf(position, SERVER_POSITION_SIZE, "%s", PQgetvalue(rows, 0, 0));
+    PQclear(rows);
+    return result;
+}
+
+/* A promoted standby replays nothing more. The roles are revoked on it directly. */
+static lapse_result has_replayed(struct server *server, const char *position, bool *is_replayed,
+                                 struct lapse_error *error)
+{
+    PGresult *rows = NULL;
+    lapse_result result = run_query(server, "SELECT WHERE NOT pg_is_in_recovery() OR pg_last_wal_replay_lsn() >= $1",
+                                    position, NULL, &rows, error);
+    if (lapse_is_ok(result))
+        *is_replayed = PQntuples(rows) == 1;
     PQclear(rows);
     return result;
 }
@@ -453,40 +675,40 @@ static lapse_result report_each(struct server *server, const char *sql, const ch
     return result;
 }
 
-/* Appends to an array literal such as {"dev1","orders_read"}. */
-static void append_name(struct buf *array, const char *name)
+#define STANDBY_PREFIX "the standby "
+
+struct standby_filter {
+    struct faults faults;
+    const char *managed; /* The name of one standby to omit, or "". */
+};
+
+static void report_unless_managed(void *arg, const char *fault)
 {
-    bool is_first = array->len == 0;
-    CHECK(lapse_is_ok(buf_printf(array, "%s\"", is_first ? "{" : ",")));
-    for (; *name != '\0'; name++)
-        CHECK(lapse_is_ok(buf_printf(array, "%s%c", *name == '"' || *name == '\\' ? "\\" : "", *name)));
-    CHECK(lapse_is_ok(buf_printf(array, "\"")));
+    struct standby_filter *filter = arg;
+    const size_t len = strlen(filter->managed);
+    const char *name = fault + strlen(STANDBY_PREFIX);
+    if (len > 0 && strncmp(name, filter->managed, len) == 0 && name[len] == ' ')
+        filter->managed = "";
+    else
+        filter->faults.each(filter->faults.arg, fault);
 }
 
-static const char *end_array(struct buf *array)
+static lapse_result other_servers(struct server *server, const char *managed, server_fault_cb each, void *arg,
+                                  struct lapse_error *error)
 {
-    CHECK(lapse_is_ok(buf_append(array, array->len == 0 ? "{}" : "}", array->len == 0 ? 3 : 2)));
-    return (const char *)array->data;
-}
-
-/* Identifies the server by its address and, on a primary, by its timeline, which changes when a standby is promoted. */
-static const char which_server[] =
-    "SELECT concat_ws(' ', inet_server_addr(), inet_server_port(), CASE WHEN NOT pg_is_in_recovery() THEN "
-    "left(pg_walfile_name(pg_current_wal_lsn()), 8) END)";
-
-static lapse_result find_other_servers(struct server *server, struct faults *faults, struct lapse_error *error)
-{
+    struct standby_filter filter = {{each, arg}, managed};
     struct buf names;
     char process[16];
     buf_init(&names, STATEMENTS_MAX);
     for (uint32_t i = 0; i < server->database->n_servers; i++)
         append_name(&names, server->database->servers[i].name);
-    lapse_result result = report_each(
-        server, pg_other_standbys, end_array(&names), "the standby ",
-        " is not managed by the provisioner; add server.NAME = ADDRESS to its configuration", faults, error);
+    lapse_result result =
+        report_each(server, pg_other_standbys, end_array(&names), STANDBY_PREFIX,
+                    " is not managed by the provisioner; add server.NAME = ADDRESS to its configuration",
+                    &(struct faults){report_unless_managed, &filter}, error);
     buf_free(&names);
     (void)snprintf(process, sizeof process, "%d", PQbackendPID(server->connection));
-    return lapse_is_ok(result) ? report_each(server, pg_pooler, process, "", "", faults, error) : result;
+    return lapse_is_ok(result) ? report_each(server, pg_pooler, process, "", "", &filter.faults, error) : result;
 }
 
 /* A user who works as a role can give it a password, and then log in as the role itself. */
@@ -589,20 +811,8 @@ static lapse_result find_remaining_access(struct server *server, const struct se
     struct faults faults = {each, arg};
     if (access != NULL)
         return find_remnants(server, access, &faults, error);
-    if (server->follows != NULL)
-        return lapse_ok();
     lapse_result result = find_in_roles(server, open_roles, &faults, error);
     return lapse_is_ok(result) ? find_in_roles(server, left_behind, &faults, error) : result;
-}
-
-static lapse_result other_servers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
-{
-    PGresult *rows = NULL;
-    lapse_result result = run_query(server, which_server, NULL, NULL, &rows, error);
-    if (lapse_is_ok(result))
-        server_compare_identity(server->identity, PQgetvalue(rows, 0, 0), each, arg);
-    PQclear(rows);
-    return lapse_is_ok(result) ? find_other_servers(server, &(struct faults){each, arg}, error) : result;
 }
 
 /* ---- Its location */
@@ -725,12 +935,11 @@ static lapse_result check_setup(struct server *server, server_fault_cb each, voi
 {
     lapse_result result = report_rows(server, check_self, NULL, each, arg, error);
     if (lapse_is_ok(result))
-        result = other_servers(server, each, arg, error);
-    if (lapse_is_ok(result))
-        result = find_remaining_access(server, NULL, each, arg, error);
+        result = other_servers(server, "", each, arg, error);
     if (!lapse_is_ok(result) || server->follows != NULL)
         return result;
-    if (server->database->login)
+    result = find_remaining_access(server, NULL, each, arg, error);
+    if (lapse_is_ok(result) && server->database->login)
         result = report_rows(server, check_login, NULL, each, arg, error);
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
         result = report_rows(server, check_role, server->database->roles[i].name, each, arg, error);
@@ -746,6 +955,22 @@ static lapse_result list_privileged_accounts(struct server *server, server_fault
 }
 
 const struct server_kind server_postgresql = {
-    open_server,           admit_account,  give_role,   terminate_accesses,       SERVER_ENDS_MAX, list_connections,
-    find_remaining_access, list_accesses,  check_setup, list_privileged_accounts, close_server,    stand_by,
-    other_servers,         describe_server};
+    .open = open_server,
+    .admit = admit_account,
+    .fence = fence_connections,
+    .begin = give_role,
+    .end = terminate_accesses,
+    .ends_max = SERVER_ENDS_MAX,
+    .connections = list_connections,
+    .elsewhere = find_remaining_access,
+    .list = list_accesses,
+    .check = check_setup,
+    .others = list_privileged_accounts,
+    .close = close_server,
+    .stand_by = stand_by,
+    .other_servers = other_servers,
+    .identify = identify_server,
+    .log_position = read_log_position,
+    .has_replayed = has_replayed,
+    .describe = describe_server,
+};

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/sha256.h"
 #include "base/text.h"
 
 const struct server_kind *server_kind_of(const struct provisioner_database *database)
@@ -56,9 +57,17 @@ void server_report_fault(server_fault_cb each, void *arg, const char *sentence)
     each(arg, readable);
 }
 
-void server_compare_identity(char kept[SERVER_IDENTITY_SIZE], const char *now, server_fault_cb each, void *arg)
+void server_fence_name(const struct provisioner_database *database, char name[SERVER_FENCE_NAME_SIZE])
 {
-    if (kept[0] != '\0' && strncmp(kept, now, SERVER_IDENTITY_SIZE - 1) != 0)
-        each(arg, "the database has failed over to another server; sessions may still be open on the old one");
-    (void)snprintf(kept, SERVER_IDENTITY_SIZE, "%s", now);
+    const struct slice resource = slice_str(database->resource);
+    uint8_t hash[SHA256_BYTES];
+    sha256_of(&resource, 1, hash);
+    slice_to_hex(slice_of(hash, 8), stpcpy(name, "lapse provisioner "));
+}
+
+lapse_result server_fail_unfenced(const char *id, struct lapse_error *error)
+{
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "an earlier connection of the provisioner (%s) has not closed yet, and may still grant a role",
+                      id);
 }

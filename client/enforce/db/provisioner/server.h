@@ -41,17 +41,27 @@ struct server_end {
 };
 #define SERVER_ENDS_MAX 64u
 #define SERVER_DESCRIPTION_SIZE (2 * AGENT_PATH_SIZE)
+#define SERVER_POSITION_SIZE 64
+
+/* The server that an address leads to. The members after `is_primary` are zero if a restart preserves `instance`. */
+struct server_identity {
+    char instance[128]; /* Differs between any two servers that run at the same time. */
+    bool is_primary;    /* The server accepts writes, and replicates from no other server. */
+    char endpoint[128]; /* The cluster's system identifier, and the address and port on which the server listens. */
+    char timeline[16];  /* The timeline of a primary. The promotion of a standby begins a new one. */
+    char standby_name[LIMIT_PROVISIONER_NAME + 1]; /* The name under which a standby streams the log, or "". */
+    int64_t started_us, seen_us;                   /* The server's start and this query, by the server's clock. */
+};
 
 typedef void (*server_access_cb)(void *arg, const struct server_access *access);
-/* Called for each connection. `account` is NULL if the owner cannot be determined yet, and `listed_as` describes how
- * the server lists the connection. `began` is the connection's start, on the same scale as the `moment` that `end`
- * returns. Returns true if the connection may have escaped a termination and must be terminated now. */
+/* Called for each connection. `account` is NULL if the owner cannot be determined yet, and `listed_as` then describes
+ * the connection. `began` is the connection's start, on the same scale as the `moment` that `end` returns. Returns
+ * true if the connection may have escaped a termination and must be terminated now. */
 typedef bool (*server_connection_cb)(void *arg, const char *account, const char *listed_as, int64_t began);
 typedef void (*server_fault_cb)(void *arg, const char *fault);
 
-/* Accounts and roles are created on a database's first server, and replicate to the other servers, called followers. On
- * a follower, `begin` grants nothing. `end` revokes nothing there, but fails until the first server's revocation has
- * replicated. */
+/* Accounts and roles are changed on a database's primary, and replicate to the other servers, called followers. With
+ * `is_primary` false, `begin` grants nothing, and `end` revokes nothing but fails while the account has the role. */
 struct server_kind {
     /* Creates a server without connecting. `address` is a follower's address, or NULL for the first server. */
     struct server *(*open)(const struct provisioner_database *database, const char *address);
@@ -59,15 +69,22 @@ struct server_kind {
      * be a person's account, because a termination closes all of an account's connections. Called before the first
      * `begin`, and before a scan terminates a role that `list` omits. */
     lapse_result (*admit)(struct server *server, const struct server_access *access, struct lapse_error *error);
-    /* Gives the account the role. It is idempotent. */
-    lapse_result (*begin)(struct server *server, const struct server_access *access, struct lapse_error *error);
+    /* Makes this connection the only one that can still give a role for the database. It terminates the connections on
+     * which this or an earlier process has called `fence`, because a GRANT may be in transit on them. Returns
+     * FAILED_PRECONDITION while one of them is still open. NULL if the server has no connections. */
+    lapse_result (*fence)(struct server *server, struct lapse_error *error);
+    /* Gives the account the role. It is idempotent. On the primary, it returns UNAVAILABLE if the connection was lost
+     * since the last `fence`. */
+    lapse_result (*begin)(struct server *server, bool is_primary, const struct server_access *access,
+                          struct lapse_error *error);
     /* Revokes the roles and then terminates all connections of the accounts. Both happen in one message, so that a
-     * crash of the provisioner leaves no untracked connection. Sets `moment` to that time by the server's own counter,
-     * which is never 0. If a batch fails with FAILED_PRECONDITION, the caller retries each access individually. */
-    lapse_result (*end)(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
-                        struct lapse_error *error);
+     * crash of the provisioner leaves no untracked connection. It succeeds only if no earlier `begin` can take effect
+     * afterwards. Sets `moment`, which is never 0: a connection that began later cannot have the roles. If a batch
+     * fails with FAILED_PRECONDITION, the caller retries each access individually. */
+    lapse_result (*end)(struct server *server, bool is_primary, const struct server_end *ends, uint32_t n,
+                        int64_t *moment, struct lapse_error *error);
     uint32_t ends_max; /* Maximum batch size of `end`, at most SERVER_ENDS_MAX. */
-    /* Lists the current connections. */
+    /* Lists the connections, including each one that may have a role but whose account the server does not show. */
     lapse_result (*connections)(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error);
     /* Reports the ways in which access remains usable without a connection, such as a second GRANT or a view. `access`
      * NULL: the ways that concern all accounts. NOT_FOUND: the account was dropped or renamed. */
@@ -85,9 +102,17 @@ struct server_kind {
      * Returns the milliseconds within which it must be called again, or 0 for no limit. NULL if no resources are
      * needed. */
     uint32_t (*stand_by)(struct server *server, bool is_needed);
-    /* Reports other servers on which the provisioner cannot terminate sessions, such as a standby that is not
-     * configured. NULL: there are none. */
-    lapse_result (*other_servers)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
+    /* The next four functions are NULL if a database has only one server. This one reports the servers on which the
+     * provisioner cannot terminate sessions, such as a standby that is not configured. It omits one standby with the
+     * name `managed`, which may be "". */
+    lapse_result (*other_servers)(struct server *server, const char *managed, server_fault_cb each, void *arg,
+                                  struct lapse_error *error);
+    lapse_result (*identify)(struct server *server, struct server_identity *identity, struct lapse_error *error);
+    /* Writes a position in the primary's log that follows all committed changes of roles. */
+    lapse_result (*log_position)(struct server *server, char position[SERVER_POSITION_SIZE], struct lapse_error *error);
+    /* Sets `*is_replayed` if a follower has applied the primary's log up to `position`. */
+    lapse_result (*has_replayed)(struct server *server, const char *position, bool *is_replayed,
+                                 struct lapse_error *error);
     /* Describes the server at `address` and the provisioner's account there, without secrets and without connecting.
      * Returns true if the description names a different server on each host. */
     bool (*describe)(const char *address, char description[SERVER_DESCRIPTION_SIZE]);
@@ -100,9 +125,12 @@ bool server_access_is_same(const struct server_access *a, const struct server_ac
 /* Escapes `sentence` for display and passes it to `each`. Use it for messages with names that the server's users
  * choose. */
 void server_report_fault(server_fault_cb each, void *arg, const char *sentence);
-/* For `other_servers`: reports a fault if the server's identity differs from `kept`, and updates `kept`. */
-#define SERVER_IDENTITY_SIZE 128
-void server_compare_identity(char kept[SERVER_IDENTITY_SIZE], const char *now, server_fault_cb each, void *arg);
+/* For `fence`: writes the name that marks the database's connection. It depends only on the resource, so that a
+ * successor on another host derives the same name. It contains no characters that need quoting. */
+#define SERVER_FENCE_NAME_SIZE 40
+void server_fence_name(const struct provisioner_database *database, char name[SERVER_FENCE_NAME_SIZE]);
+/* For `fence`: returns FAILED_PRECONDITION for an earlier connection that is still open. `id` is the server's ID. */
+lapse_result server_fail_unfenced(const char *id, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns FAILED_PRECONDITION, with the fix, for an account that has the role from another source, which no revocation
  * can remove. */
 lapse_result server_refuse_role(const struct server_access *access, struct lapse_error *error) LAPSE_MUST_USE;

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/minmax.h"
 
 #define BACKOFF_MS 5000
 
@@ -11,6 +12,7 @@ void servers_open(struct servers *servers, const struct provisioner_database *co
 {
     *servers = (struct servers){.config = config, .kind = server_kind_of(config), .n = 1};
     servers->all[0].server = servers->kind->open(config, NULL);
+    servers->all[0].name = config->name;
     for (uint32_t i = 0; i < config->n_servers; i++) {
         if (*config->servers[i].address == '\0')
             continue;
@@ -48,7 +50,7 @@ void servers_add_locations(const struct provisioner_database *config, struct ser
 
 const struct lapse_error *servers_last_error(const struct servers *servers, uint32_t i)
 {
-    return clock_boot_us() < servers->all[i].again_us ? &servers->all[i].last_error : NULL;
+    return i != servers->primary && clock_boot_us() < servers->all[i].again_us ? &servers->all[i].last_error : NULL;
 }
 
 void servers_note(struct servers *servers, uint32_t i, lapse_result result, const struct lapse_error *error)
@@ -56,7 +58,7 @@ void servers_note(struct servers *servers, uint32_t i, lapse_result result, cons
     bool was_unreachable = servers->all[i].again_us != 0, is_unreachable = result.code == LAPSE_UNAVAILABLE;
     const char *name = servers->all[i].name;
     struct lapse_error *why = &servers->all[i].last_error;
-    if (i == 0)
+    if (i == servers->primary)
         return;
     if (is_unreachable)
         (void)lapse_fail(why, LAPSE_UNAVAILABLE, "the server %s is unreachable: %s", name, error->message);
@@ -85,31 +87,178 @@ static void update_finding(const struct servers *servers, char kept[REMAINING_AC
     memcpy(kept, found, REMAINING_ACCESS_SIZE);
 }
 
+static void note_unmanaged(struct servers *servers, const char found[REMAINING_ACCESS_SIZE])
+{
+    update_finding(servers, servers->unmanaged, found);
+    servers->unmanaged_us = clock_boot_us();
+}
+
+/* --- Restarts and switchovers ------------------------------------------------------------------------------------- */
+
+struct server *servers_primary(const struct servers *servers)
+{
+    return servers->all[servers->primary].server;
+}
+
+static bool is_same_instance(const struct servers *servers, uint32_t i, uint32_t j)
+{
+    return strcmp(servers->all[i].identity.instance, servers->all[j].identity.instance) == 0;
+}
+
+/* Returns true if another address of the configuration leads to the same server as address `i`. */
+static bool is_listed_twice(const struct servers *servers, uint32_t i)
+{
+    for (uint32_t j = 0; j < servers->n; j++)
+        if (j != i && is_same_instance(servers, i, j))
+            return true;
+    return false;
+}
+
+/* Returns true if `now` is the server `before` after a restart. Otherwise the address may have moved to another server.
+ * A primary that returns on another timeline is a promoted standby. */
+static bool is_restart_of(const struct server_identity *now, const struct server_identity *before)
+{
+    return strcmp(now->endpoint, before->endpoint) == 0 && now->started_us > before->seen_us &&
+           (!now->is_primary || !before->is_primary || strcmp(now->timeline, before->timeline) == 0);
+}
+
+/* Also stops skipping followers, so that all addresses are identified while they still lead to the same servers. */
+static void begin_generation(struct servers *servers)
+{
+    servers->generation++;
+    for (uint32_t i = 0; i < servers->n; i++)
+        servers->all[i].again_us = min_i64(servers->all[i].again_us, clock_boot_us());
+}
+
+lapse_result servers_identify(struct servers *servers, uint32_t i, struct lapse_error *error)
+{
+    static const char failed_over[REMAINING_ACCESS_SIZE] =
+        "the database has failed over to another server; sessions may still be open on the old one";
+    struct server_identity now = {.instance = ""}, *before = &servers->all[i].identity;
+    const struct lapse_error *unreachable = servers_last_error(servers, i);
+    if (unreachable != NULL)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", unreachable->message);
+    if (servers->kind->identify == NULL)
+        return lapse_ok();
+    const lapse_result result = servers->kind->identify(servers->all[i].server, &now, error);
+    servers_note(servers, i, result, error);
+    if (result.code == LAPSE_UNAVAILABLE && i != servers->primary)
+        *error = servers->all[i].last_error;
+    if (!lapse_is_ok(result))
+        return result;
+    if (before->instance[0] != '\0' && strcmp(before->instance, now.instance) != 0) {
+        if (!is_restart_of(&now, before) && !is_listed_twice(servers, i))
+            note_unmanaged(servers, failed_over);
+        begin_generation(servers);
+    }
+    *before = now;
+    return result;
+}
+
+static bool is_reachable_primary(struct servers *servers, uint32_t i)
+{
+    struct lapse_error ignored;
+    return lapse_is_ok(servers_identify(servers, i, &ignored)) && servers->all[i].identity.is_primary;
+}
+
+void servers_follow_switchover(struct servers *servers)
+{
+    if (servers->n == 1 || is_reachable_primary(servers, servers->primary))
+        return;
+    for (uint32_t i = 0; i < servers->n; i++) {
+        if (i == servers->primary || !is_reachable_primary(servers, i))
+            continue;
+        log_info("another database server has become the primary", LOG_STR("database", servers->config->name),
+                 LOG_STR("server", servers->all[i].name));
+        servers->primary = i;
+        begin_generation(servers);
+        return;
+    }
+}
+
+bool servers_is_writable(const struct servers *servers, uint32_t i)
+{
+    return i == servers->primary ||
+           (servers->all[i].identity.is_primary && !is_same_instance(servers, i, servers->primary));
+}
+
+/* --- Replication -------------------------------------------------------------------------------------------------- */
+
+lapse_result servers_log_position(struct servers *servers, char position[SERVER_POSITION_SIZE],
+                                  struct lapse_error *error)
+{
+    if (servers->n > 1)
+        return servers->kind->log_position(servers_primary(servers), position, error);
+    position[0] = '\0';
+    return lapse_ok();
+}
+
+lapse_result servers_require_replayed(struct servers *servers, uint32_t i, const char *position,
+                                      struct lapse_error *error)
+{
+    bool is_replayed = false;
+    if (position[0] == '\0' || is_same_instance(servers, i, servers->primary))
+        return lapse_ok();
+    const lapse_result result = servers->kind->has_replayed(servers->all[i].server, position, &is_replayed, error);
+    servers_note(servers, i, result, error);
+    if (!lapse_is_ok(result) || is_replayed)
+        return result;
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "the server %s has not replayed the revocation yet (log position %s); check its replication lag",
+                      servers->all[i].name, position);
+}
+
+/* --- Access that continues without a visible connection ----------------------------------------------------------- */
+
+/* Returns the name under which the first server streams the log after a switchover, if no server.NAME setting has that
+ * server. Otherwise returns "". */
+static const char *first_standby_name(const struct servers *servers)
+{
+    return is_listed_twice(servers, 0) ? "" : servers->all[0].identity.standby_name;
+}
+
+static lapse_result search_server(struct servers *servers, uint32_t i, char remaining[REMAINING_ACCESS_SIZE],
+                                  char unmanaged[REMAINING_ACCESS_SIZE], struct lapse_error *error)
+{
+    struct server *server = servers->all[i].server;
+    lapse_result result = servers_identify(servers, i, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (servers->kind->other_servers != NULL)
+        result = servers->kind->other_servers(server, first_standby_name(servers), servers_append, unmanaged, error);
+    if (lapse_is_ok(result) && servers_is_writable(servers, i))
+        result = servers->kind->elsewhere(server, NULL, servers_append, remaining, error);
+    servers_note(servers, i, result, error);
+    return result;
+}
+
+/* Returns true if an unknown standby may be the first server, which is rejoining as a standby and has no name yet. */
+static bool may_be_first_server(const struct servers *servers, bool is_reachable)
+{
+    const struct server_identity *first = &servers->all[0].identity;
+    return servers->n > 1 && !is_listed_twice(servers, 0) &&
+           (!is_reachable || (!first->is_primary && first->standby_name[0] == '\0'));
+}
+
 lapse_result servers_find_remaining_access(struct servers *servers, struct lapse_error *error)
 {
     char remaining[REMAINING_ACCESS_SIZE] = "", unmanaged[REMAINING_ACCESS_SIZE] = "";
     int64_t now_us = clock_boot_us();
+    bool is_first_reachable = true;
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < servers->n; i++) {
-        const struct lapse_error *unreachable = servers_last_error(servers, i);
         struct lapse_error why;
-        lapse_result checked = {.code = LAPSE_UNAVAILABLE};
-        if (unreachable == NULL) {
-            struct server *server = servers->all[i].server;
-            checked = servers->kind->elsewhere(server, NULL, servers_append, remaining, &why);
-            if (lapse_is_ok(checked) && servers->kind->other_servers != NULL)
-                checked = servers->kind->other_servers(server, servers_append, unmanaged, &why);
-            servers_note(servers, i, checked, &why);
-        }
-        if (!lapse_is_ok(checked)) {
-            *error = unreachable == NULL ? why : *unreachable;
-            result = checked;
+        const lapse_result searched = search_server(servers, i, remaining, unmanaged, &why);
+        if (!lapse_is_ok(searched)) {
+            *error = why;
+            result = searched;
+            is_first_reachable = is_first_reachable && i != 0;
         }
     }
-    if (unmanaged[0] != '\0') {
-        update_finding(servers, servers->unmanaged, unmanaged);
-        servers->unmanaged_us = now_us;
-    }
+    if (unmanaged[0] != '\0' && !may_be_first_server(servers, is_first_reachable))
+        note_unmanaged(servers, unmanaged);
+    else if (unmanaged[0] != '\0' && lapse_is_ok(result))
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s", unmanaged);
     if (lapse_is_ok(result)) {
         update_finding(servers, servers->remaining, remaining);
         servers->checked_us = now_us;
