@@ -9,7 +9,7 @@ enforce_common_dep = declare_dependency(dependencies: enforce_common_deps, link_
   files(
     'common/catalog.c', 'common/cgroup.c', 'common/config.c', 'common/counters.c', 'common/databases.c', 'common/history_file.c',
     'common/location.c', 'common/metrics.c', 'common/metrics_port.c', 'common/own_directory.c', 'common/point.c', 'common/readers.c',
-    'common/server_locations.c'),
+    'common/local_server.c', 'common/server_locations.c'),
   implicit_include_directories: false, dependencies: enforce_common_deps))
 
 # The agent. It excludes the guard, because its tests link their own.
@@ -57,7 +57,7 @@ provisioner_dep = declare_dependency(link_with: provisioner_lib, dependencies: p
 
 # The proxy.
 proxy_deps = [seccomp_dep, enforce_common_dep, client_dep, jansson_dep, postgres_dep, pq_dep, standing_dep]
-proxy_lib = static_library('lapse-proxy', files('db/proxy/check.c', 'db/proxy/claims.c', 'db/proxy/config.c', 'db/proxy/leftovers.c', 'db/proxy/local_server.c',
+proxy_lib = static_library('lapse-proxy', files('db/proxy/check.c', 'db/proxy/claims.c', 'db/proxy/config.c', 'db/proxy/leftovers.c',
     'db/proxy/scan.c', 'db/proxy/open_roles.c', 'db/proxy/pg_servers.c', 'db/proxy/proxy.c', 'db/proxy/server.c',
     'db/proxy/session.c', 'db/proxy/session_login.c', 'db/proxy/session_end.c', 'db/proxy/session_relay.c', 'db/proxy/session_startup.c', 'db/proxy/shared_role.c', 'db/proxy/standing.c', 'db/proxy/statement_log.c', 'db/proxy/watchdog.c', 'db/proxy/watchdog_process.c'),
   implicit_include_directories: false, dependencies: proxy_deps)

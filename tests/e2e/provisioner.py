@@ -1,6 +1,7 @@
 """Runs a real `lapse provisioner` for the database tests."""
 
 import contextlib
+import os
 import socket
 import threading
 
@@ -80,6 +81,17 @@ lease-ms = {lease_ms}
 {databases}"""
         )
         super().__init__(name, cluster.dir, harness.LAPSE, "provisioner", "--config", self.path)
+
+    def restart_as_container(self, host):
+        """Replaces the process with one that has this host name and keeps its state directory, and waits for its
+        scan."""
+        self.stop()
+        state = f"[point]\nstate-directory = {self.path.with_suffix('.state')}\n"
+        self.path.write_text(self.path.read_text().replace(state, "[point]\n").replace("[point]\n", state))
+        unshare = ["unshare", "--uts", *([] if os.getuid() == 0 else ["--map-root-user"])]
+        self.args = [*unshare, "sh", "-c", f'hostname {host} && exec "$@"', "sh", *self.args[-4:]]
+        scans = self.log().count("left by earlier processes")
+        return self.start().wait_settled(scans + 1)
 
     def wait_settled(self, times=1):
         """Waits until the provisioner has reconciled the servers with the cluster `times` times. It does so once per

@@ -40,16 +40,8 @@ static void write_name(const char *text, char name[POINT_LOCATION_SIZE])
         write_hash(text, "", name + n + 1);
 }
 
-void server_locations_add(struct server_locations *locations, const char *pattern, const char *server, bool is_local,
-                          const char *kind, const char *name)
-{
-    struct point_host host;
-    point_host_read(&host);
-    server_locations_add_on(locations, pattern, server, is_local ? &host : NULL, kind, name);
-}
-
-void server_locations_add_on(struct server_locations *locations, const char *pattern, const char *server,
-                             const struct point_host *host, const char *kind, const char *name)
+void server_locations_add(struct server_locations *locations, const char *pattern, const char *server,
+                          const struct point_host *host, const char *kind, const char *name)
 {
     char *text, *location = mem_calloc(1, POINT_LOCATION_SIZE);
     CHECK(asprintf(&text, "%s,%s=%s", server, kind, name) >= 0);

@@ -13,12 +13,9 @@ struct server_locations {
 
 /* Returns true if `host` names a different server on each machine: a socket path, a loopback address, or nothing. */
 bool server_host_is_local(const char *host);
-/* Adds the location "SERVER,KIND=NAME", and borrows `pattern`. If `is_local`, the location also names this host. */
-void server_locations_add(struct server_locations *locations, const char *pattern, const char *server, bool is_local,
-                          const char *kind, const char *name);
-/* Like server_locations_add, but the location names `host`, unless that is NULL. */
-void server_locations_add_on(struct server_locations *locations, const char *pattern, const char *server,
-                             const struct point_host *host, const char *kind, const char *name);
+/* Adds the location "SERVER,KIND=NAME", and borrows `pattern`. The location also names `host`, unless that is NULL. */
+void server_locations_add(struct server_locations *locations, const char *pattern, const char *server,
+                          const struct point_host *host, const char *kind, const char *name);
 /* Reduces the list if it exceeds LIMIT_LOCATIONS, by replacing consecutive locations of a pattern with one hash. Only a
  * later process with exactly the same locations matches that hash. Call it after the last addition. */
 void server_locations_fit(struct server_locations *locations);

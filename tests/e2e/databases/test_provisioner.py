@@ -629,9 +629,35 @@ role.write = orders_write
 
         grant = self.grant()
         eventually("the role has replicated", lambda: old.psql("dev1", "SELECT 1", "orders").returncode == 0)
-        old.promote()  # Both servers accept writes now, so neither replays the other's REVOKE.
+        old.sql("SELECT pg_promote()")  # Both servers accept writes now.
         self.assert_session_is_terminated(old, grant)
         self.assertFalse(self.can_connect("dev1"))
+
+    @starts_own_provisioner
+    def test_G5_a_recreated_container_resolves_an_absence_only_at_the_same_server(self):
+        link, other = self.cluster.dir / ".s.PGSQL.5432", self.enterContext(Postgres())
+        other.sql("CREATE DATABASE orders")
+        other.sql(ACCOUNTS + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner"))
+        link.symlink_to(self.server.socket)
+        self.provisioner = self.start_provisioner(
+            "container", server=f"host={link.parent} port=5432 user=lapse_provisioner dbname=orders"
+        ).wait_settled()
+        self.provisioner.restart_as_container("first")
+        grant = self.grant()
+        with self.server.session("dev1", "orders"):
+            self.provisioner.stop()
+            self.revoke(grant, code=ABSENT)
+            self.provisioner.restart_as_container("second")
+            wait_enforced(self.cluster, grant)
+            self.assertEqual(self.server.backends("dev1"), [])
+        grant = self.grant()
+        self.provisioner.stop()
+        link.unlink()
+        link.symlink_to(other.socket)
+        self.provisioner.restart_as_container("third")
+        self.revoke(grant, code=ABSENT)
+        self.assertTrue(self.can_connect("dev1"))
+        self.server.sql("SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
 
     def assert_conflict(self, grant, reason):
         """Revokes the grant. Access must be denied, and the revocation must report `reason` as the cause of its

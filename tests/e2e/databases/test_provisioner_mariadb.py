@@ -447,6 +447,15 @@ class MariadbWithPerformanceSchema(OnMariadb):
         for server in old, new:
             self.assertIn("account is locked", server.query("dev1", READ).stderr)
 
+    def test_recreated_container_resolves_an_absence(self):
+        self.provisioner.restart_as_container("first")
+        grant = self.grant()
+        self.provisioner.stop()
+        self.revoke(grant, ABSENT)
+        self.provisioner.restart_as_container("second")
+        wait_enforced(self.cluster, grant)
+        self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
+
     def test_sessions_on_a_configured_replica_are_terminated(self):
         self.provisioner.stop()
         # Otherwise the server lists the stopped replica until its next writes.

@@ -141,7 +141,7 @@ Test(provisioner_config, a_location_names_the_server_and_the_role_but_no_passwor
                                             "server.copy = host=127.0.0.1 user=lapse password=secret dbname=orders\n",
                                 &error)),
         "%s", error.message);
-    servers_add_locations(&config.databases[0], &locations);
+    servers_add_locations(&config.databases[0], &(struct server_hosts){.state_directory = ""}, &locations);
     expect_eq(locations.n, 2);
     expect_str_eq(locations.items[0].name,
                   "postgresql:lapse@db1:5432/orders,role=orders_read,action=read,accounts=6d20d61554cd67b2");
@@ -183,9 +183,9 @@ Test(provisioner_config, locations_beyond_the_limit_become_a_hash_of_all_of_them
 {
     struct server_locations locations[2] = {{0}};
     for (size_t i = 0; i < ARRAY_LEN(locations); i++) {
-        server_locations_add(&locations[i], "db/a", "db1", false, "role", i == 0 ? "read" : "write");
+        server_locations_add(&locations[i], "db/a", "db1", NULL, "role", i == 0 ? "read" : "write");
         for (uint32_t j = 0; j < LIMIT_LOCATIONS / 16; j++)
-            server_locations_add(&locations[i], "db/a", "db1", false, "role", "other");
+            server_locations_add(&locations[i], "db/a", "db1", NULL, "role", "other");
         server_locations_fit(&locations[i]);
         expect_eq(locations[i].n, 1);
     }

@@ -734,7 +734,7 @@ struct database *database_start(const struct database_options *options)
     database->options = *options;
     database->config = options->config;
     database->origin.point = options->point;
-    servers_open(&database->servers, options->config);
+    servers_open(&database->servers, options->config, options->hosts);
     database->started_us = clock_boot_us();
     STAILQ_INIT(&database->notices);
     TAILQ_INIT(&database->accesses);

@@ -18,13 +18,14 @@
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_DATABASE_H
 
 #include "client/enforce/db/provisioner/active_grants.h"
-#include "client/enforce/db/provisioner/server.h"
+#include "client/enforce/db/provisioner/servers.h"
 
 struct database;
 
 struct database_options {
     const struct provisioner_database *config;
     const struct point_config *point; /* Settings for connecting to the cluster. */
+    const struct server_hosts *hosts;
     struct lapse_guard *guard;
     struct active_grants *grants;
     uint32_t end_ms; /* Time that a termination may take before it is reported as failed. */

@@ -315,10 +315,10 @@ static lapse_result check_setup(struct server *server, server_fault_cb each, voi
     return list_accesses(server, ignore_access, NULL, error);
 }
 
-static bool describe_server(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+static void describe_server(const char *address, struct server_description *description)
 {
-    (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "exec:%s", address);
-    return true;
+    (void)snprintf(description->text, sizeof description->text, "exec:%s", address);
+    description->is_local = true;
 }
 
 const struct server_kind server_exec = {

@@ -2,6 +2,7 @@
  * together. The server does not record who granted a role, so any account that has a managed role without the admin
  * option may have received it from the provisioner. */
 #include <errmsg.h>
+#include <libgen.h>
 #include <mysql.h>
 #include <mysqld_error.h>
 #include <poll.h>
@@ -12,6 +13,8 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/limits.h"
+#include "client/enforce/common/local_server.h"
+#include "client/enforce/common/server_locations.h"
 #include "client/enforce/db/provisioner/connect.h"
 #include "client/enforce/db/provisioner/limits.h"
 #include "client/enforce/db/provisioner/server.h"
@@ -747,6 +750,7 @@ static lapse_result identify_server(struct server *server, struct server_identit
         return result;
     const MYSQL_ROW row = mysql_fetch_row(rows);
     (void)snprintf(identity->instance, sizeof identity->instance, "%s", row[0]);
+    memcpy(identity->endpoint, identity->instance, sizeof identity->endpoint);
     identity->is_primary = row[1] != NULL && *row[1] == '1';
     mysql_free_result(rows);
     return result;
@@ -793,20 +797,30 @@ static lapse_result has_replayed(struct server *server, const char *position, bo
 /* ---- Its location */
 
 /* The option file selects the server, so the description has the file's lines that name a host, a port or a socket. */
-static bool describe_server(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+static void describe_server(const char *address, struct server_description *description)
 {
     char path[AGENT_PATH_SIZE], line[AGENT_PATH_SIZE], key[8], value[256];
-    size_t len = (size_t)snprintf(description, SERVER_DESCRIPTION_SIZE, "mariadb:%s", address);
+    size_t len = (size_t)snprintf(description->text, sizeof description->text, "mariadb:%s", address);
+    uint32_t n_routes = 0;
+    description->is_local = true;
     (void)snprintf(path, sizeof path, "%.*s", (int)strcspn(address, " "), address);
     FILE *file = fopen(path, "re");
     if (file == NULL)
-        return true;
-    while (len < SERVER_DESCRIPTION_SIZE && fgets(line, sizeof line, file) != NULL)
-        if (sscanf(line, " %7[a-z] = %255s", key, value) == 2 &&
-            (strcmp(key, "host") == 0 || strcmp(key, "port") == 0 || strcmp(key, "socket") == 0))
-            len += (size_t)snprintf(description + len, SERVER_DESCRIPTION_SIZE - len, ",%s=%s", key, value);
+        return;
+    while (len < sizeof description->text && fgets(line, sizeof line, file) != NULL) {
+        if (sscanf(line, " %7[a-z] = %255s", key, value) != 2 ||
+            (strcmp(key, "host") != 0 && strcmp(key, "port") != 0 && strcmp(key, "socket") != 0))
+            continue;
+        len += (size_t)snprintf(description->text + len, sizeof description->text - len, ",%s=%s", key, value);
+        n_routes += strcmp(key, "port") != 0;
+        if (strcmp(key, "socket") == 0 && value[0] == '/')
+            (void)snprintf(description->route, sizeof description->route, "%s", dirname(value));
+        else if (strcmp(key, "host") == 0 && strcmp(value, "localhost") != 0 && server_host_is_local(value))
+            strcpy(description->route, LOCAL_SERVER_LOOPBACK); /* "localhost" selects the default socket. */
+    }
+    if (n_routes > 1)
+        description->route[0] = '\0';
     (void)fclose(file);
-    return true;
 }
 
 /* --- Listing roles ------------------------------------------------------------------------------------------------ */

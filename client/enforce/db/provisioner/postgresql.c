@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/enforce/common/local_server.h"
 #include "client/enforce/common/server_locations.h"
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 #include "client/enforce/db/postgres/pg_locks.h"
@@ -616,7 +617,7 @@ static lapse_result identify_server(struct server *server, struct server_identit
         "SELECT concat_ws(' ', system_identifier, extract(epoch FROM pg_postmaster_start_time())), concat_ws(' ', "
         "system_identifier, inet_server_addr(), current_setting('port')), CASE WHEN NOT pg_is_in_recovery() THEN "
         "left(pg_walfile_name(pg_current_wal_lsn()), 8) END, (SELECT coalesce(substring(conninfo FROM "
-        "'\\mapplication_name=(\\S+)'), substring(conninfo FROM 'fallback_application_name=(\\S+)')) FROM "
+        "'\\mapplication_name *= *''?([^ ''&]+)'), nullif(current_setting('cluster_name'), ''), 'walreceiver') FROM "
         "pg_stat_wal_receiver), " STARTED_US ", " NOW_US " FROM pg_control_system()";
     PGresult *rows = NULL;
     lapse_result result = run_query(server, sql, NULL, NULL, &rows, error);
@@ -839,26 +840,31 @@ static bool has_local_host(const char *hosts)
     return false;
 }
 
-static bool describe_server(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+static void describe_server(const char *address, struct server_description *description)
 {
     PQconninfoOption *options = PQconninfoParse(address, NULL);
     /* `address` is either a database name, or an invalid conninfo that may contain a password. */
     if (options == NULL) {
-        (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "postgresql:%s", strpbrk(address, "=:") ? "" : address);
-        return true;
+        (void)snprintf(description->text, sizeof description->text, "postgresql:%s",
+                       strpbrk(address, "=:") ? "" : address);
+        description->is_local = true;
+        return;
     }
     const char *host = find_parameter(options, "host"), *ip = find_parameter(options, "hostaddr");
     const char *port = find_parameter(options, "port"), *service = find_parameter(options, "service");
     const char *user = find_parameter(options, "user");
-    (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "postgresql:%s@%s:%s/%s%s%s", user, *ip != '\0' ? ip : host,
-                   *port != '\0' ? port : "5432", find_parameter(options, "dbname"),
+    (void)snprintf(description->text, sizeof description->text, "postgresql:%s@%s:%s/%s%s%s", user,
+                   *ip != '\0' ? ip : host, *port != '\0' ? port : "5432", find_parameter(options, "dbname"),
                    *service != '\0' ? ",service=" : "", service);
     /* A service file and the default user name can differ between hosts, so they make the description specific to this
      * host. */
-    const bool is_local =
+    description->is_local =
         *service != '\0' || *user == '\0' || (*ip == '\0' && *host == '\0') || has_local_host(*ip != '\0' ? ip : host);
+    if (*ip == '\0' && *host == '/')
+        (void)snprintf(description->route, sizeof description->route, "%s", host);
+    else if (has_local_host(*ip != '\0' ? ip : host) && strchr(host, '/') == NULL)
+        strcpy(description->route, LOCAL_SERVER_LOOPBACK);
     PQconninfoFree(options);
-    return is_local;
 }
 
 /* --- Listing roles ------------------------------------------------------------------------------------------------ */

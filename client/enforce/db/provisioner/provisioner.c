@@ -26,6 +26,7 @@ struct provisioner {
     const char *file;
     struct provisioner_config *config;
     struct active_grants grants;
+    struct server_hosts hosts[LIMIT_PROVISIONER_DATABASES];
     _Atomic(bool) has_databases; /* `databases` is initialized, so the guard's callbacks may access it. */
     struct database *databases[LIMIT_PROVISIONER_DATABASES];
     _Atomic(bool) wants_scan;     /* on_scan was called, and the databases have not received the request yet */
@@ -139,7 +140,8 @@ static lapse_result start_point(struct provisioner *provisioner, bool accept_new
     struct server_locations locations = {0};
     for (uint32_t i = 0; i < config->n_databases; i++) {
         scope[i] = config->databases[i].resource;
-        servers_add_locations(&config->databases[i], &locations);
+        provisioner->hosts[i].state_directory = config->point.state_directory;
+        servers_add_locations(&config->databases[i], &provisioner->hosts[i], &locations);
     }
     server_locations_fit(&locations);
     const struct point_options options = {
@@ -200,6 +202,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
         for (uint32_t i = 0; i < config->n_databases; i++) {
             const struct database_options options = {.config = &config->databases[i],
                                                      .point = &config->point,
+                                                     .hosts = &provisioner.hosts[i],
                                                      .guard = provisioner.point.guard,
                                                      .grants = &provisioner.grants,
                                                      .end_ms =

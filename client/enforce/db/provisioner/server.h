@@ -40,14 +40,20 @@ struct server_end {
     enum server_keeps keeps;
 };
 #define SERVER_ENDS_MAX 64u
-#define SERVER_DESCRIPTION_SIZE (2 * AGENT_PATH_SIZE)
 #define SERVER_POSITION_SIZE 64
 
-/* The server that an address leads to. The members after `is_primary` are zero if a restart preserves `instance`. */
+/* What an address shows about its server. */
+struct server_description {
+    char text[2 * AGENT_PATH_SIZE]; /* The server and the provisioner's account there, without secrets. */
+    bool is_local;                  /* The text may name a different server on each host. */
+    char route[AGENT_PATH_SIZE];    /* As in struct local_server. */
+};
+
+/* The server that an address leads to. The members after `endpoint` are zero if a restart preserves `instance`. */
 struct server_identity {
     char instance[128]; /* Differs between any two servers that run at the same time. */
     bool is_primary;    /* The server accepts writes, and replicates from no other server. */
-    char endpoint[128]; /* The cluster's system identifier, and the address and port on which the server listens. */
+    char endpoint[128]; /* What a restart preserves, such as the system identifier, address and port. */
     char timeline[16];  /* The timeline of a primary. The promotion of a standby begins a new one. */
     char standby_name[LIMIT_PROVISIONER_NAME + 1]; /* The name under which a standby streams the log, or "". */
     int64_t started_us, seen_us;                   /* The server's start and this query, by the server's clock. */
@@ -113,9 +119,8 @@ struct server_kind {
     /* Sets `*is_replayed` if a follower has applied the primary's log up to `position`. */
     lapse_result (*has_replayed)(struct server *server, const char *position, bool *is_replayed,
                                  struct lapse_error *error);
-    /* Describes the server at `address` and the provisioner's account there, without secrets and without connecting.
-     * Returns true if the description names a different server on each host. */
-    bool (*describe)(const char *address, char description[SERVER_DESCRIPTION_SIZE]);
+    /* Fills a zeroed description without connecting. */
+    void (*describe)(const char *address, struct server_description *description);
 };
 
 extern const struct server_kind server_postgresql, server_mariadb, server_exec;

@@ -5,18 +5,21 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/minmax.h"
+#include "client/enforce/common/local_server.h"
 
 #define BACKOFF_MS 5000
 
-void servers_open(struct servers *servers, const struct provisioner_database *config)
+void servers_open(struct servers *servers, const struct provisioner_database *config, const struct server_hosts *hosts)
 {
-    *servers = (struct servers){.config = config, .kind = server_kind_of(config), .n = 1};
+    *servers = (struct servers){.config = config, .kind = server_kind_of(config), .hosts = hosts, .n = 1};
     servers->all[0].server = servers->kind->open(config, NULL);
+    servers->all[0].address = config->server;
     servers->all[0].name = config->name;
     for (uint32_t i = 0; i < config->n_servers; i++) {
         if (*config->servers[i].address == '\0')
             continue;
         servers->all[servers->n].server = servers->kind->open(config, config->servers[i].address);
+        servers->all[servers->n].address = config->servers[i].address;
         servers->all[servers->n++].name = config->servers[i].name;
     }
 }
@@ -27,26 +30,83 @@ void servers_close(struct servers *servers)
         servers->kind->close(servers->all[i].server);
 }
 
-void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations)
+/* --- Locations ---------------------------------------------------------------------------------------------------- */
+
+/* Describes server `i`. Returns true, and fills `local`, if its locations can be kept under another host name. */
+static bool describe_server(const struct servers *servers, uint32_t i, struct server_description *description,
+                            struct local_server *local)
 {
-    const struct server_kind *kind = server_kind_of(config);
-    char server[SERVER_DESCRIPTION_SIZE], accounts[ACCOUNTS_DIGEST_SIZE];
-    char name[sizeof config->roles[0] + sizeof ",action=,accounts=" + sizeof accounts];
-    bool is_local = kind->describe(config->server, server);
-    provisioner_digest_accounts(config, accounts);
-    for (uint32_t i = 0; i < config->n_roles; i++) {
-        const struct database_role *role = &config->roles[i];
-        (void)snprintf(name, sizeof name, "%s,action=%s,accounts=%s", role->name, role->action, accounts);
-        server_locations_add(locations, config->resource, server, is_local, "role", name);
-    }
-    for (uint32_t i = 0; i < config->n_servers; i++) {
-        if (*config->servers[i].address == '\0')
-            continue;
-        is_local = kind->describe(config->servers[i].address, server);
-        (void)snprintf(name, sizeof name, "%s,accounts=%s", config->servers[i].name, accounts);
-        server_locations_add(locations, config->resource, server, is_local, "server", name);
-    }
+    *description = (struct server_description){.is_local = false};
+    servers->kind->describe(servers->all[i].address, description);
+    *local = (struct local_server){servers->hosts->state_directory, servers->config->name, description->text, ""};
+    (void)snprintf(local->route, sizeof local->route, "%s", description->route);
+    return description->is_local && servers->kind->identify != NULL;
 }
+
+static void derive_facts(const struct server_identity *identity, struct local_server_facts *facts)
+{
+    (void)snprintf(facts->identity, sizeof facts->identity, "%s", identity->instance);
+    (void)snprintf(facts->instance, sizeof facts->instance, "%s %d", identity->endpoint, identity->is_primary);
+}
+
+struct facts_query {
+    const struct server_kind *kind;
+    struct server *server;
+};
+
+static bool query_facts(const void *arg, struct local_server_facts *facts)
+{
+    const struct facts_query *query = arg;
+    struct server_identity identity = {.instance = ""};
+    struct lapse_error ignored;
+    if (!lapse_is_ok(query->kind->identify(query->server, &identity, &ignored)))
+        return false;
+    derive_facts(&identity, facts);
+    return true;
+}
+
+/* Records which server the locations of server `i` stand for, for a successor with another host name. */
+static void record_local_server(const struct servers *servers, uint32_t i)
+{
+    struct server_description description;
+    struct local_server local;
+    struct local_server_facts facts;
+    derive_facts(&servers->all[i].identity, &facts);
+    if (describe_server(servers, i, &description, &local))
+        local_server_record(&local, &servers->hosts->all[i], &facts);
+}
+
+void servers_add_locations(const struct provisioner_database *config, struct server_hosts *hosts,
+                           struct server_locations *locations)
+{
+    struct servers servers;
+    char accounts[ACCOUNTS_DIGEST_SIZE];
+    char name[sizeof config->roles[0] + sizeof ",action=,accounts=" + sizeof accounts];
+    provisioner_digest_accounts(config, accounts);
+    servers_open(&servers, config, hosts);
+    for (uint32_t i = 0; i < servers.n; i++) {
+        struct server_description description;
+        struct local_server local;
+        if (describe_server(&servers, i, &description, &local))
+            local_server_choose_host(&local, query_facts, &(struct facts_query){servers.kind, servers.all[i].server},
+                                     &hosts->all[i]);
+        else
+            point_host_read(&hosts->all[i]);
+        const struct point_host *host = description.is_local ? &hosts->all[i] : NULL;
+        for (uint32_t j = 0; i == 0 && j < config->n_roles; j++) {
+            const struct database_role *role = &config->roles[j];
+            (void)snprintf(name, sizeof name, "%s,action=%s,accounts=%s", role->name, role->action, accounts);
+            server_locations_add(locations, config->resource, description.text, host, "role", name);
+        }
+        if (i > 0) {
+            (void)snprintf(name, sizeof name, "%s,accounts=%s", servers.all[i].name, accounts);
+            server_locations_add(locations, config->resource, description.text, host, "server", name);
+        }
+    }
+    servers_close(&servers);
+}
+
+/* --- Errors and findings ------------------------------------------------------------------------------------------ */
 
 const struct lapse_error *servers_last_error(const struct servers *servers, uint32_t i)
 {
@@ -146,12 +206,16 @@ lapse_result servers_identify(struct servers *servers, uint32_t i, struct lapse_
         *error = servers->all[i].last_error;
     if (!lapse_is_ok(result))
         return result;
-    if (before->instance[0] != '\0' && strcmp(before->instance, now.instance) != 0) {
+    const bool is_new = strcmp(before->instance, now.instance) != 0,
+               has_new_role = before->is_primary != now.is_primary;
+    if (is_new && before->instance[0] != '\0') {
         if (!is_restart_of(&now, before) && !is_listed_twice(servers, i))
             note_unmanaged(servers, failed_over);
         begin_generation(servers);
     }
     *before = now;
+    if (is_new || has_new_role)
+        record_local_server(servers, i);
     return result;
 }
 

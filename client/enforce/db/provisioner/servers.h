@@ -11,11 +11,19 @@
 #define SERVERS_MAX (1 + LIMIT_PROVISIONER_SERVERS)
 #define REMAINING_ACCESS_SIZE (LIMIT_RECEIPT_REASON + 1)
 
+/* The host that each server's locations name if its address is local (client/enforce/common/local_server.h). */
+struct server_hosts {
+    const char *state_directory; /* "" if there is none. */
+    struct point_host all[SERVERS_MAX];
+};
+
 struct servers {
     const struct provisioner_database *config;
     const struct server_kind *kind;
+    const struct server_hosts *hosts;
     struct {
         struct server *server;
+        const char *address;
         const char *name;                /* The name from the server.NAME setting, or the database's for the first. */
         int64_t again_us;                /* An unresponsive follower is skipped until this time; 0 if it responds. */
         struct lapse_error last_error;   /* The server's last error. */
@@ -34,12 +42,14 @@ struct servers {
     int64_t unmanaged_us, checked_us;
 };
 
-/* Initializes the servers without connecting. */
-void servers_open(struct servers *servers, const struct provisioner_database *config);
+/* Initializes the servers without connecting. Borrows `hosts`, which servers_add_locations fills. */
+void servers_open(struct servers *servers, const struct provisioner_database *config, const struct server_hosts *hosts);
 void servers_close(struct servers *servers);
 /* Adds the locations that a scan of this database covers, which are each role on the first server, and each replica. A
- * scan derives accounts and roles from grants, so each location also includes the settings for that derivation. */
-void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations);
+ * scan derives accounts and roles from grants, so each location also includes the settings for that derivation.
+ * Fills `hosts->all`, for which it connects to the local servers if this host's name has changed. */
+void servers_add_locations(const struct provisioner_database *config, struct server_hosts *hosts,
+                           struct server_locations *locations);
 
 /* Returns the error of follower `i` while it is being skipped, or NULL. The primary is never skipped. */
 const struct lapse_error *servers_last_error(const struct servers *servers, uint32_t i);

@@ -7,10 +7,10 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "client/enforce/common/local_server.h"
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 #include "client/enforce/db/proxy/claims.h"
 #include "client/enforce/db/proxy/leftovers.h"
-#include "client/enforce/db/proxy/local_server.h"
 
 /* Interval between the steps of a scan that has to wait. It allows each watchdog to publish twice, or to reconnect. */
 #define RETRY_MS 1000
@@ -62,6 +62,54 @@ static bool next_address(const struct proxy_database *database, const char **res
 /* ---- On the worker. Each function returns false if the step must be retried. It sets `error`, unless the wait is a
  * normal part of the scan. */
 
+static struct local_server describe_local_server(const struct scan *scan, const struct proxy_database *database,
+                                                 const char *address)
+{
+    struct local_server local = {scan->state_directory, database->name, address, LOCAL_SERVER_LOOPBACK};
+    if (proxy_database_is_local(database)) {
+        (void)snprintf(local.route, sizeof local.route, "%s", address + strlen("unix:"));
+        strrchr(local.route, '/')[1] = '\0';
+    }
+    return local;
+}
+
+static bool query_facts(PGconn *connection, struct local_server_facts *facts)
+{
+    static const char instance[] = "select concat_ws(' ', system_identifier, current_setting('port'), "
+                                   "pg_is_in_recovery()) from pg_control_system()";
+    struct lapse_error error;
+    return lapse_is_ok(server_query_value(connection, pg_server_identity, NULL, 0, facts->identity,
+                                          sizeof facts->identity, &error)) &&
+           lapse_is_ok(
+               server_query_value(connection, instance, NULL, 0, facts->instance, sizeof facts->instance, &error));
+}
+
+struct facts_query {
+    const struct proxy_database *database;
+    const char *address;
+};
+
+static bool connect_and_query_facts(const void *arg, struct local_server_facts *facts)
+{
+    const struct facts_query *query = arg;
+    const struct server_login login = {
+        .role = query->database->control, .application = "lapse proxy: scan", .at = query->address};
+    struct lapse_error error;
+    PGconn *connection = NULL;
+    const bool is_reachable =
+        lapse_is_ok(server_connect(query->database, &login, &connection, &error)) && query_facts(connection, facts);
+    PQfinish(connection);
+    return is_reachable;
+}
+
+static void record_local_server(const struct scan *scan, const struct scanned_server *server, PGconn *connection)
+{
+    const struct local_server local = describe_local_server(scan, &scan->database, server->address);
+    struct local_server_facts facts;
+    if (query_facts(connection, &facts))
+        local_server_record(&local, &server->host, &facts);
+}
+
 static bool is_empty(const char *pids)
 {
     return strcmp(pids, "{}") == 0;
@@ -104,8 +152,7 @@ static bool list_backends(const struct scan *scan, struct scanned_server *server
         !claims_read_counters(pg_server, scan->roles, "{}", server->counters, error))
         return false;
     if (server->is_local)
-        local_server_record(&(struct local_server){scan->state_directory, &scan->database, server->address},
-                            &server->host, pg_server->connection);
+        record_local_server(scan, server, pg_server->connection);
     memcpy(server->identity, pg_server->identity, sizeof server->identity);
     server->phase = SCAN_TERMINATING;
     return is_empty(server->pids);
@@ -316,13 +363,14 @@ void scan_add_locations(struct scan *scan, struct server_locations *locations)
     char name[2 * AGENT_PATH_SIZE];
     for (struct scanned_server *server = scan->servers; server < scan->servers + scan->n_servers; server++) {
         server->is_local = proxy_database_is_local(database) || server_host_is_local(server->address);
+        const struct local_server local = describe_local_server(scan, database, server->address);
         if (server->is_local)
-            local_server_choose_host(&(struct local_server){scan->state_directory, database, server->address},
+            local_server_choose_host(&local, connect_and_query_facts, &(struct facts_query){database, server->address},
                                      &server->host);
         (void)snprintf(name, sizeof name, "postgresql:%s/%s", server->address, database->database);
         for (uint32_t i = 0; i < database->n_roles; i++)
-            server_locations_add_on(locations, database->resource, name, server->is_local ? &server->host : NULL,
-                                    "login", database->roles[i].name);
+            server_locations_add(locations, database->resource, name, server->is_local ? &server->host : NULL, "login",
+                                 database->roles[i].name);
     }
 }
 

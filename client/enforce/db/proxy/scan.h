@@ -20,7 +20,7 @@ struct scan;
 /* Borrows `config`, which has the registered roles, and `watchdog`, the application_name of this proxy's watchdogs. */
 struct scan *scan_new(const struct proxy_config *config, uint32_t database, const char *watchdog);
 /* Adds the locations that the scan covers: each role on each server. Call it once, before the first step. It can block
- * for a few seconds (local_server.h). */
+ * for a few seconds (client/enforce/common/local_server.h). */
 void scan_add_locations(struct scan *scan, struct server_locations *locations);
 /* Call it after the login workers have stopped. Accepts NULL. */
 void scan_free(struct scan *scan);
