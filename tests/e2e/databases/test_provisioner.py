@@ -635,6 +635,8 @@ role.write = orders_write
 
     @starts_own_provisioner
     def test_G5_a_recreated_container_resolves_an_absence_only_at_the_same_server(self):
+        # Use a separate cluster, because this test's exposure would make other tests' locks fail.
+        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
         link, other = self.cluster.dir / ".s.PGSQL.5432", self.enterContext(Postgres())
         other.sql("CREATE DATABASE orders")
         other.sql(ACCOUNTS + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner"))
