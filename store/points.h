@@ -79,7 +79,8 @@ bool store_barrier_get(const struct store *store, uint64_t id, struct barrier *b
  * the barrier. A bulk revocation has no barrier for each grant. The whole bulk revocation has a single barrier with the
  * same ID. */
 bool store_barrier_of(const struct store *store, struct grant_id grant, struct barrier *barrier);
-/* Returns true if the instance is registered, is in the scope of this open barrier, and has no receipt yet. */
+/* Returns true if the instance is registered, is in the scope of this open barrier, and has no receipt yet. Returns
+ * false for the barrier of a lock on the instance's point, which accepts no confirmation. */
 bool store_barrier_waits_for(const struct store *store, uint64_t id, struct random_id instance);
 /* Finds the next registered instance that the barrier waits for, oldest first, and advances `*cursor` past it. Start
  * with `*cursor` set to 0. Returns false if there is none. */

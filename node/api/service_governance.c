@@ -12,6 +12,7 @@
 #include "proto/api/convert.h"
 #include "proto/grant/lock.h"
 #include "proto/lapse/v1/governance.pb.h"
+#include "proto/lapse/v1/grants.pb.h"
 #include "proto/lapse/v1/login.pb.h"
 #include "store/operations/command_validate.h"
 
@@ -48,16 +49,15 @@ static lapse_result prepare_apply_changes(const struct unary_request *request, s
     return result;
 }
 
-/* Rejects `wait` for a lock on a point. A lock on a point has no barrier, and takes effect when the point's lease
- * expires. */
+/* Rejects the wait level RECEIVED for a lock on a point, whose barrier accepts no confirmation from that point. */
 static lapse_result may_wait_for(struct slice bytes, uint32_t wait, struct lapse_error *error)
 {
     struct lock lock;
     lapse_result result = lock_decode(bytes, &lock, error);
-    if (lapse_is_ok(result) && wait != 0 && lock.kind == LOCK_POINT)
+    if (lapse_is_ok(result) && wait == lapse_v1_WaitLevel_RECEIVED && lock.kind == LOCK_POINT)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "wait is not supported when locking an enforcement point: the point denies all access "
-                            "within one lease period");
+                            "cannot wait for RECEIVED, because a locked enforcement point sends no confirmation; wait "
+                            "for ENFORCED instead");
     return result;
 }
 

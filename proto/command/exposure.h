@@ -113,7 +113,8 @@ enum selector_kind {
     SELECT_RESOURCE_LOCK = 4, /* Selects all access to `filter.resource`. */
     SELECT_LOGOUT = 5,        /* Selects the logins of `filter.person`; with `login`, only that login. */
     SELECT_HOLD = 6, /* Selects the grants that the operator `by` revoked between the barrier's ID and its revision. */
-    SELECT_LEAVERS = 7 /* Selects the people who were disabled when an operator confirmed a mass revocation. */
+    SELECT_LEAVERS = 7,   /* Selects the people who were disabled when an operator confirmed a mass revocation. */
+    SELECT_POINT_LOCK = 8 /* Selects all access through the enforcement point `point`. Needs feature level 2. */
 };
 
 /* Describes which access a revocation, lock or logout ends. */
@@ -126,6 +127,7 @@ struct selector {
     struct slice by;
     /* All names of `filter.person` and of `filter.responsible`, at the time of the command. */
     struct person_names person_names, responsible_names;
+    struct slice point, point_principal; /* `point_principal` is empty if the point is unknown. */
 };
 
 /* Returns the outcome of a revocation or lock that an exposure of this kind affects. */

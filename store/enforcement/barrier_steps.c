@@ -353,14 +353,30 @@ static void update_barrier(struct apply *apply, uint32_t item)
         digest_add(&store->sum, digest_of_barrier(store, item));
 }
 
+static void set_announcement(struct apply *apply, uint64_t id, uint32_t n_points)
+{
+    apply->barrier.id = id;
+    apply->barrier.points = n_points;
+    apply->barrier.counted = true;
+}
+
 void barrier_announce(struct apply *apply, uint64_t id, struct slice scope)
 {
     struct matching matching = {apply->store, 0};
     (void)points_visit_overlapping(&apply->store->points, apply->store->strings.chunks, scope, POINTS_BY_AGE,
                                    collect_point, &matching);
-    apply->barrier.id = id;
-    apply->barrier.points = matching.n;
-    apply->barrier.counted = true;
+    set_announcement(apply, id, matching.n);
+}
+
+void barrier_announce_point(struct apply *apply, uint64_t id, struct slice point)
+{
+    const struct points *points = &apply->store->points;
+    uint8_t *const *chunks = apply->store->strings.chunks;
+    struct matching matching = {apply->store, 0};
+    for (uint32_t i = points_upper_bound(points, chunks, point, 0), item;
+         (item = points_with_id(points, chunks, point, i)) != 0; i++)
+        (void)collect_point(&matching, item);
+    set_announcement(apply, id, matching.n);
 }
 
 /* Clears the state that barrier_announce() has set, and returns the number of points in the barrier's scope. Later
@@ -505,6 +521,19 @@ static const struct receipt_entry *find_waiting_entry(const struct store *store,
     return entry != NULL && entry->level == 0 ? entry : NULL;
 }
 
+/* Returns true if only the instance's departure counts as its receipt. The barrier of a lock on a point accepts no
+ * confirmation, because the point admits access until its lease expires, and because it is no longer trusted. */
+static bool requires_departure(const struct store *store, uint32_t item, uint32_t point)
+{
+    const uint32_t track = barrier_at(&store->barriers, item)->track;
+    if (points_at(&store->points, point)->state != POINT_FENCED || track == 0 ||
+        track_at(&store->barriers, track)->selector == 0)
+        return false;
+    struct selector selector = {0};
+    CHECK(selector_read(store_string(store, track_at(&store->barriers, track)->selector), &selector));
+    return selector.kind == SELECT_POINT_LOCK;
+}
+
 /* Adds the reason from the instance's exposures that affect the barrier to a receipt. This information does not affect
  * the barrier's outcome. */
 static void annotate_receipt(const struct store *store, uint32_t item, uint32_t point, struct receipt *receipt)
@@ -585,7 +614,7 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, e
 void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_t point)
 {
     uint32_t item = barriers_find(&apply->store->barriers, receipt->barrier);
-    if (item != 0)
+    if (item != 0 && !requires_departure(apply->store, item, point))
         record_receipt(apply, item, point, receipt->level, receipt->time_ms);
 }
 
@@ -697,7 +726,8 @@ bool store_barrier_waits_for(const struct store *store, uint64_t id, struct rand
 {
     uint32_t item = barriers_find(&store->barriers, id), point = points_find(&store->points, &instance);
     return item != 0 && point != 0 && point_is_registered(points_at(&store->points, point)) &&
-           find_waiting_entry(store, item, u48_get(points_at(&store->points, point)->revision)) != NULL;
+           find_waiting_entry(store, item, u48_get(points_at(&store->points, point)->revision)) != NULL &&
+           !requires_departure(store, item, point);
 }
 
 /* Returns the barrier's block of receipts, or NULL if there is no such barrier or no point is in its scope. */

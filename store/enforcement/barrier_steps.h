@@ -11,6 +11,8 @@ void barriers_evict(struct store *store, uint32_t max, int64_t now_ms);
  * before the first event of the revocation. All events contain the ID and the count until the barrier is opened or
  * finished. */
 void barrier_announce(struct apply *apply, uint64_t id, struct slice scope);
+/* Works like barrier_announce() for a lock on an enforcement point. The barrier waits for the point's instances. */
+void barrier_announce_point(struct apply *apply, uint64_t id, struct slice point);
 /* Opens the barrier that barrier_announce() has prepared for the grant in `slot`. The command's last `grants` events
  * must be the final events of that grant and its descendants. */
 void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants);

@@ -156,6 +156,7 @@ static bool selects_grant(const struct selection *selection, const struct grant 
                has_name(selection, grant->responsible);
     case SELECT_RESOURCE_LOCK:
     case SELECT_LOGOUT:
+    case SELECT_POINT_LOCK:
         break;
     }
     return false;
@@ -265,8 +266,20 @@ static bool matches_unknown_grant(const struct selection *selection, const struc
            selection->revision > selection->id;
 }
 
+/* Returns true if the exposure may concern access through the locked point. A merged exposure and that of a restore
+ * name no point. Another point of the same principal reports the leftover sessions that its scan has found (E4). */
+static bool matches_point(const struct selector *selector, const struct exposure *exposure)
+{
+    const bool is_reported = exposure->kind == EXPOSURE_SESSION || exposure->kind == EXPOSURE_CANCEL_REQUESTED ||
+                             exposure->kind == EXPOSURE_TRUNCATED;
+    return exposure->point.len == 0 || slice_equal(exposure->point, selector->point) ||
+           (is_reported && slice_equal(exposure->principal, selector->point_principal));
+}
+
 bool exposure_matches(const struct selection *selection, const struct exposure *exposure)
 {
+    if (selection->selector.kind == SELECT_POINT_LOCK)
+        return exposure->resolution == 0 && matches_point(&selection->selector, exposure);
     const struct unverified_session *session = &exposure->session;
     const bool is_session = !random_id_is_zero(&session->id);
     if (exposure->resolution != 0 || selection->started_ms == INT64_MAX ||
@@ -326,7 +339,8 @@ bool selection_was_checked(const struct selection *selection, struct slice scope
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;
-    if (selection->started_ms == INT64_MAX)
+    /* A locked point has departed, so its CHECK_ONLY record decides. */
+    if (selection->started_ms == INT64_MAX || selector->kind == SELECT_POINT_LOCK)
         return false;
     if (selector->kind == SELECT_GRANT && selection->revision == selection->id)
         return true; /* The barrier's scope is exactly the grant's resource, so no search is needed. */

@@ -6,6 +6,7 @@
 #include "store/enforcement/point_owners.h"
 
 #include "store/enforcement/catalogs.h"
+#include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
 #include "store/lookup/point_lookup.h"
 
@@ -14,6 +15,21 @@ bool point_owner_allows(const struct store *store, struct slice id, struct slice
     const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, id);
     return owner == NULL || slice_equal(owner->value, principal) ||
            (store_roles_of(store, owner->value) & ROLE_ENFORCER) == 0;
+}
+
+struct slice point_owner_find(const struct store *store, struct slice id)
+{
+    const struct points *points = &store->points;
+    uint8_t *const *chunks = store->strings.chunks;
+    const uint32_t item = points_with_id(points, chunks, id, points_upper_bound(points, chunks, id, 0));
+    if (item != 0)
+        return store_string(store, points_at(points, item)->principal);
+    const struct exposure *exposure;
+    for (uint32_t i = 0; (exposure = exposure_at(store, i)) != NULL; i++)
+        if (slice_equal(exposure->point, id))
+            return exposure->principal;
+    const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, id);
+    return owner == NULL ? (struct slice){0} : owner->value;
 }
 
 /* --- Changes ------------------------------------------------------------------------------------------------------ */

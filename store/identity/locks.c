@@ -1,7 +1,7 @@
 /* Locks and offboarding. A lock denies access immediately, until it is lifted or expires.
  *
  *   LOCK ----> LOCKED, with a barrier ----> UNLOCK, or until_ms ----> UNLOCKED
- *              (an enforcement point is fenced instead)
+ *              (an enforcement point is also fenced)
  *
  * A lock is evaluated with each check. A lock changes no grants, except that it revokes the grants that the locked
  * person is responsible for. Locks are found in the object table by their names, which begin with the kind.
@@ -11,10 +11,12 @@
  */
 #include "store/identity/locks.h"
 
+#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "store/changes/events.h"
 #include "store/enforcement/apply_points.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/enforcement/point_owners.h"
 #include "store/grants/bulk_revocations.h"
 #include "store/identity/limits.h"
 #include "store/identity/lock_records.h"
@@ -123,6 +125,23 @@ static lapse_result check_until(struct apply *apply, const struct lock *lock)
     return lapse_ok();
 }
 
+/* Locks and fences an enforcement point. At feature level 1, the lock has no barrier. */
+static void lock_point(struct apply *apply, const struct lock *lock)
+{
+    struct store *store = apply->store;
+    const bool has_barrier = store->level >= LEVEL_SECOND;
+    if (has_barrier)
+        barrier_announce_point(apply, store->revision + 1, lock->target);
+    locks_put(apply, lock);
+    apply->outcome->revision = store->revision;
+    if (has_barrier)
+        barrier_open_scope(apply, slice_str("*"),
+                           &(struct selector){.kind = SELECT_POINT_LOCK,
+                                              .point = lock->target,
+                                              .point_principal = point_owner_find(store, lock->target)});
+    points_fence(apply, lock->target);
+}
+
 static lapse_result apply_lock(struct apply *apply)
 {
     struct lock lock;
@@ -147,18 +166,18 @@ static lapse_result apply_lock(struct apply *apply)
         bulk_revocations_begin_as_lock(apply, &agents); /* The bulk revocation's barrier also covers the lock. */
         return lapse_ok();
     }
+    if (lock.kind == LOCK_POINT) {
+        lock_point(apply, &lock);
+        return lapse_ok();
+    }
     struct slice scope = lock.kind == LOCK_RESOURCE ? lock.target : slice_str("*");
-    if (lock.kind != LOCK_POINT)
-        barrier_announce(apply, apply->store->revision + 1, scope);
+    barrier_announce(apply, apply->store->revision + 1, scope);
     locks_put(apply, &lock);
     apply->outcome->revision = apply->store->revision;
-    if (lock.kind == LOCK_POINT)
-        points_fence(apply, lock.target);
-    else
-        barrier_open_scope(apply, scope,
-                           lock.kind == LOCK_RESOURCE
-                               ? &(struct selector){.kind = SELECT_RESOURCE_LOCK}
-                               : &(struct selector){.kind = SELECT_SUBJECT_LOCK, .filter.person = lock.target});
+    barrier_open_scope(apply, scope,
+                       lock.kind == LOCK_RESOURCE
+                           ? &(struct selector){.kind = SELECT_RESOURCE_LOCK}
+                           : &(struct selector){.kind = SELECT_SUBJECT_LOCK, .filter.person = lock.target});
     return lapse_ok();
 }
 

@@ -12,6 +12,15 @@
 #include "client/rpc.h"
 #include "proto/grant/lock.h"
 
+/* Fails a lock on a point that has no barrier, and thus no evidence. Returns the exit code. */
+static int fail_unverified(struct cli *cli)
+{
+    fflush(cli->out);
+    return outcome_fail(cli, LAPSE_OUTCOME_NOT_ENDED,
+                        "the lock is committed, but the cluster needs feature level 2 to verify that the point's "
+                        "sessions are terminated. Check `lapse exposures` after the point's lease has expired");
+}
+
 static int cmd_lock(struct cli *cli)
 {
     const char *what = cli->operands[0];
@@ -20,8 +29,8 @@ static int cmd_lock(struct cli *cli)
                                                                       : LAPSE_LOCK_POINT;
     if (kind == LAPSE_LOCK_POINT && strcmp(what, "point") != 0)
         return cli_usage_error(cli, "\"%s\" is not one of: subject resource point", what);
-    if (kind == LAPSE_LOCK_POINT && (cli_given(cli, "until") || cli_given(cli, "wait")))
-        return cli_usage_error(cli, "a locked enforcement point sends no confirmation; omit --until and --wait");
+    if (kind == LAPSE_LOCK_POINT && cli_wait(cli) == LAPSE_WAIT_RECEIVED)
+        return cli_usage_error(cli, "a locked enforcement point sends no confirmation; omit --until received");
     char target[CLI_TARGET_SIZE];
     struct lapse_lock_args args = {
         .request_id = cli_text(cli, "request-id"),
@@ -29,7 +38,7 @@ static int cmd_lock(struct cli *cli)
                  .target = target,
                  .reason = cli_text(cli, "reason"),
                  .until_ms = -cli_number(cli, "duration")},
-        /* A locked point sends no confirmation. It denies all access once its lease expires. */
+        /* Nodes of version 0.5.0 reject any wait for a lock on a point, so the command polls the barrier instead. */
         .wait = kind == LAPSE_LOCK_POINT ? LAPSE_WAIT_COMMITTED : cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
@@ -45,7 +54,9 @@ static int cmd_lock(struct cli *cli)
     while (outcome_retries(&outcome, result, &error, &args.wait));
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    return outcome_report_change(&outcome, target, "is locked", &done);
+    const bool is_unverified = kind == LAPSE_LOCK_POINT && outcome.is_required && done.barrier.id == 0;
+    code = outcome_report_change(&outcome, target, "is locked", &done);
+    return is_unverified ? fail_unverified(cli) : code;
 }
 
 static int cmd_unlock(struct cli *cli)
@@ -142,10 +153,13 @@ const struct cli_command command_lock = {
                "kept, and work again when the lock is lifted or expires. To revoke them, use `lapse offboard` or "
                "`lapse revoke --person`. However, the lock does revoke the grants of workloads for which the user is "
                "responsible. You cannot lock yourself.\n\n"
-               "A resource lock denies all subjects access to a path, or to a subtree that ends in /*.\n\n"
+               "A resource lock denies all subjects access to one path, or to a subtree that ends in /*. A lock on a "
+               "path does not cover the paths below it. The command lists the grants that still allow access "
+               "there.\n\n"
                "A point lock stops the lease renewals of an enforcement point. Each instance of the point denies all "
-               "access when its current lease expires, and no new instance with this id can register. After you lift "
-               "the lock, restart each instance that was locked out.",
+               "access when its current lease expires, and no new instance with this id can register. The command "
+               "waits for those leases, and fails while a session or database role of the point may remain. After "
+               "you lift the lock, restart each instance that was locked out.",
     .flags = lock_flags,
     .examples = lock_examples,
     .run = cmd_lock,

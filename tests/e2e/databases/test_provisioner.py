@@ -487,7 +487,7 @@ role.write = orders_write
             eventually("the replaced process has exited", lambda: replaced.process.poll() is not None)
             self.provisioner.wait_settled(2)
             self.assertEqual(session.ask("SELECT 1"), "1")
-            self.cluster.lapse("operator", "lock", "point", "locked", "--reason", "key lost", code=None)
+            self.cluster.lapse("operator", "lock", "point", "locked", "--reason", "key lost", "--until", "committed")
             eventually("the locked process has exited", lambda: self.provisioner.process.poll() is not None)
             self.assertEqual((self.has_role("dev1", "orders_read"), self.server.backends("dev1")), (False, []))
         self.assertEqual(self.provisioner.process.returncode, CONFLICT)

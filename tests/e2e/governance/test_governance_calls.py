@@ -211,13 +211,13 @@ class Calls(unittest.TestCase):
 
     # --- waiting
 
-    def test_change_without_a_barrier_does_not_wait(self):
+    def test_unsupported_wait_levels_are_rejected(self):
         with refused(self, C.INVALID_ARGUMENT, "wait"):
             self.call(
                 "Locks",
                 "Lock",
                 lock={"kind": self.objects.LOCK_POINT, "target": "edge-9", "reason": "x"},
-                wait=2,
+                wait=1,
                 wait_ms=100,
             )
         for wait in (77, 2**32 - 1):

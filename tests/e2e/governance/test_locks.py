@@ -233,7 +233,7 @@ class Locks(unittest.TestCase):
             (("lock", "resource", "a/../b", "--reason", "x"), ERROR, "resource"),
             (("lock", "subject", DEV1), USAGE, "--reason"),
             (("lock", "subject", DEV1, "--reason", "x", "--duration", "1000d"), ERROR, "366 days"),
-            (("lock", "point", "edge-1", "--reason", "x", "--until", "enforced"), USAGE, "--until"),
+            (("lock", "point", "edge-1", "--reason", "x", "--until", "received"), USAGE, "--until"),
             (("unlock", "subject:user:nobody"), NOT_FOUND, "lock not found"),
             (("lock", "everything"), USAGE, "lock"),
         ]

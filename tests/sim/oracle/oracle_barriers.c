@@ -286,7 +286,7 @@ static void note_receipts(struct enforcement_model *model, struct slice receipts
         struct known_barrier *barrier = find_barrier(model, receipt.barrier);
         do {
             struct known_instance *instance = model_find_instance(model, receipt.instance);
-            if (instance != NULL && barrier != NULL) {
+            if (instance != NULL && barrier != NULL && !barrier->requires_departures) {
                 model_note_receipt(model, barrier, instance);
             }
         } while (receipt_next_instance(&receipt));
@@ -344,20 +344,32 @@ static void check_ending_command(struct enforcement_model *model, const struct c
     }
 }
 
-/* Opens and checks the barrier of a lock, which is confirmed like a revocation. A lock on an enforcement point has no
- * barrier. */
+/* Restricts a barrier to the instances of a locked enforcement point. */
+static void expect_departures(const struct enforcement_model *model, struct known_barrier *barrier, struct slice point)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < barrier->n_expected; i++) {
+        if (slice_equal(slice_str(model->instances[barrier->expected[i].instance].point), point)) {
+            barrier->expected[n++] = barrier->expected[i];
+        }
+    }
+    barrier->n_expected = n;
+    barrier->requires_departures = true;
+}
+
+/* Opens and checks the barrier of a lock, which is confirmed like a revocation. */
 static void check_lock_command(struct enforcement_model *model, const struct command *command,
                                const struct store_outcome *outcome)
 {
     struct lock lock;
     lapse_result decoded = lock_decode(command->lock.lock, &lock, NULL);
     CHECK(lapse_is_ok(decoded));
-    if (lock.kind == LOCK_POINT) {
-        return;
-    }
     struct slice scope = lock.kind == LOCK_RESOURCE ? lock.target : slice_str("*");
     struct known_barrier *barrier = open_barrier(model, outcome->revision, scope);
     expect_points(model, barrier, outcome->revision);
+    if (lock.kind == LOCK_POINT) {
+        expect_departures(model, barrier, lock.target);
+    }
     check_named(model, barrier, &model_find_lock(model, lock.kind, lock.target)->barrier);
     barrier->done = barrier->n_expected == 0;
 }

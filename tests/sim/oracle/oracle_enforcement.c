@@ -127,6 +127,7 @@ static void point_registered(struct enforcement_model *model, const struct store
         model_grown(model->instances, model->n_instances, &model->instances_max, sizeof(*model->instances));
     struct known_instance *instance = &model->instances[model->n_instances++];
     *instance = (struct known_instance){.id = event->point->instance};
+    CHECK(slice_to_cstr(event->point->id, instance->point, sizeof(instance->point)));
     CHECK(slice_to_cstr(event->point->scope, instance->scope, sizeof(instance->scope)));
 }
 

@@ -35,6 +35,7 @@ struct known_lock {
 };
 
 struct known_instance {
+    char point[LIMIT_POINT_ID + 1];
     struct random_id id;
     char scope[32];
     bool has_ended;
@@ -67,6 +68,7 @@ struct known_barrier {
     bool closing;     /* The command that is being applied has emitted this barrier's BARRIER_COMPLETED event. */
     uint32_t counted; /* Number of enforcement points according to the BARRIER_COMPLETED event. */
     uint32_t named;   /* Number of enforcement points according to the event that ended its grants. */
+    bool requires_departures; /* The barrier of a lock on a point accepts no confirmation. */
 };
 
 struct enforcement_model {

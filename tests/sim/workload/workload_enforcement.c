@@ -143,12 +143,16 @@ static void submit_receipts(struct sim_node *node)
     struct buf receipts;
     buf_init(&receipts, LIMIT_COMMAND_BYTES);
     uint32_t n = 0;
+    struct random_id locked = {{0}};
     for (struct barrier barrier = {0}; store_barrier_next_open(store, barrier.id, &barrier);) {
         struct receipt receipt = {.barrier = barrier.id, .time_ms = store_time_ms(store)};
         for (uint32_t at = 0;
              n < RECEIPTS_MAX && store_barrier_next_waiting(store, barrier.id, &at, &receipt.instance);) {
             if (!sim->healed && sim_chance(sim, 300000)) {
                 continue;
+            }
+            if (!store_barrier_waits_for(store, barrier.id, receipt.instance)) {
+                locked = receipt.instance;
             }
             receipt.level = sim_chance(sim, 950000) ? RECEIPT_ENFORCED : RECEIPT_FAILED;
             lapse_result result = receipts_add(&receipts, &receipt);
@@ -161,6 +165,10 @@ static void submit_receipts(struct sim_node *node)
             node, &(struct command){.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&receipts)});
     }
     buf_free(&receipts);
+    if (!random_id_is_zero(&locked)) { /* The store ignores the receipt of a locked point, which must depart. */
+        submit_command(node, &(struct command){.type = COMMAND_DEREGISTER_POINT,
+                                               .deregister_point = {.instance = locked, .cause = POINT_END_FENCED}});
+    }
 }
 
 /* Submits a random enforcement command. Runs on the node's loop. */
