@@ -41,6 +41,7 @@ void selection_prepare(struct selection *selection)
     slot_read(store, selection->slot, &grant);
     selection->started_ms = access_started_ms(&grant) != 0 ? access_started_ms(&grant) : INT64_MAX;
     selection->is_unlisted = !links_at(store, selection->slot)->has_relatives && grant_id_is_zero(grant.extends) &&
+                             !extension_may_have_series(store, selection->slot) &&
                              !exposure_index_pins(&store->exposures, grant.id);
 }
 

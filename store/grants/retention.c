@@ -2,6 +2,7 @@
 
 #include "store/grants/bulk_revocations.h"
 #include "store/grants/mover_queue.h"
+#include "store/lookup/extensions.h"
 #include "store/state/subject_index.h"
 
 void transition_drop(struct store *store, uint32_t slot)
@@ -12,6 +13,7 @@ void transition_drop(struct store *store, uint32_t slot)
     timers_disarm(store, slot);
     bulk_revocations_forget(store, slot);
     movers_forget(store, slot);
+    extension_forget(store, slot);
     subject_index_remove(store, slot);
     index_remove_all(store, slot);
     requesters_drop(store, slot);

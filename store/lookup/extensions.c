@@ -1,8 +1,12 @@
 #include "store/lookup/extensions.h"
 
+#include "proto/command/levels.h"
+#include "proto/grant/hash.h"
 #include "proto/grant/terms.h"
 #include "store/lookup/grant_state.h"
+#include "store/lookup/limits.h"
 #include "store/lookup/rules.h"
+#include "store/state/subject_index.h"
 
 /* --- The grants of one access ------------------------------------------------------------------------------------- */
 
@@ -19,11 +23,35 @@ uint32_t extension_previous(const struct store *store, uint32_t slot)
     return grant_id_is_zero(id) ? 0 : slot_find(store, id);
 }
 
+/* Returns the grant's position in `store->extension_counts`, which is the same on all nodes. */
+static size_t hash_access(const struct store *store, uint32_t slot)
+{
+    const struct slice subject = store_string(store, store_record(store, slot)->subject);
+    const struct slice resource = store_string(store, store_record(store, slot)->resource);
+    return XXH3_64bits_withSeed(resource.data, resource.len, XXH3_64bits(subject.data, subject.len)) %
+           ARRAY_LEN(store->extension_counts);
+}
+
 void extension_link(struct store *store, struct grant_id extends, uint32_t slot)
 {
-    uint32_t previous = grant_id_is_zero(extends) ? 0 : slot_find(store, extends);
+    if (grant_id_is_zero(extends))
+        return;
+    store->extension_counts[hash_access(store, slot)]++;
+    const uint32_t previous = slot_find(store, extends);
     if (previous != 0)
         parent_index_set_extension(store, previous, slot);
+}
+
+void extension_forget(struct store *store, uint32_t slot)
+{
+    uint32_t *count = &store->extension_counts[hash_access(store, slot)];
+    if (*count > 0 && !grant_id_is_zero(extended_by(store, slot)))
+        --*count;
+}
+
+bool extension_may_have_series(const struct store *store, uint32_t slot)
+{
+    return store->level >= LEVEL_SECOND && store->extension_counts[hash_access(store, slot)] > 0;
 }
 
 /* The recorded slot may have been reused for another grant, so check that its grant still extends this one. */
@@ -40,6 +68,77 @@ static bool is_live(const struct apply *apply, uint32_t slot)
     return slot != 0 && !grant_state_is_ended(state_at(apply->store, slot, apply->now_ms));
 }
 
+/* The attributes by which the grants of one series can be recognized. */
+struct series {
+    struct grant grant;
+    int64_t started_ms;
+    uint32_t first; /* Slot of the first grant, or 0 if the links to that grant are incomplete or too many. */
+};
+
+static void read_series(const struct store *store, uint32_t slot, struct series *series)
+{
+    slot_read(store, slot, &series->grant);
+    series->started_ms =
+        series->grant.access_started_ms != 0 ? series->grant.access_started_ms : series->grant.activated_ms;
+    series->first = 0;
+    for (uint32_t n = 0; slot != 0 && n <= LIMIT_EXTENSIONS; n++, slot = extension_previous(store, slot))
+        if (grant_id_is_zero(extended_by(store, slot)))
+            series->first = slot;
+}
+
+/* Compares two grants with the same subject and resource. If the links do not decide, grants belong together if their
+ * access began in the same millisecond and has the same actions. */
+static bool is_same_series(const struct series *a, const struct series *b)
+{
+    if (a->first != 0 && b->first != 0)
+        return a->first == b->first;
+    bool is_same = a->started_ms == b->started_ms && a->grant.n_actions == b->grant.n_actions;
+    for (uint32_t i = 0; i < a->grant.n_actions && is_same; i++)
+        is_same = slice_equal(a->grant.actions[i], b->grant.actions[i]);
+    return is_same;
+}
+
+struct series_search {
+    const struct apply *apply;
+    uint32_t slot;
+    struct series series;
+    uint32_t *others, n, n_visited;
+};
+
+static bool collect_if_in_series(struct subject_search *subject_search, uint32_t slot)
+{
+    struct series_search *search = subject_search->arg;
+    const struct store *store = search->apply->store;
+    bool is_candidate = slot != search->slot &&
+                        store_record(store, slot)->resource == store_record(store, search->slot)->resource &&
+                        is_live(search->apply, slot);
+    for (uint32_t i = 0; i < search->n; i++)
+        is_candidate = is_candidate && search->others[i] != slot;
+    if (is_candidate) {
+        struct series other;
+        read_series(store, slot, &other);
+        if (is_same_series(&search->series, &other))
+            search->others[search->n++] = slot;
+    }
+    return search->n < LIMIT_EXTENSIONS && ++search->n_visited < LIMIT_SERIES_SCAN;
+}
+
+/* Appends the live grants of the series that are not among the first `n` of `others`, and returns the new count. The
+ * links miss them if a grant between them was revoked separately, because the store can remove that grant, and its
+ * predecessor can be extended again. */
+static uint32_t add_detached(const struct apply *apply, uint32_t slot, uint32_t others[LIMIT_EXTENSIONS], uint32_t n)
+{
+    struct series_search search = {.apply = apply, .slot = slot, .others = others, .n = n};
+    read_series(apply->store, slot, &search.series);
+    if (search.series.started_ms != 0)
+        subject_index_search(apply->store, &(struct subject_search){.subject = search.series.grant.subject,
+                                                                    .resource = search.series.grant.resource,
+                                                                    .criterion = SUBJECT_LIVE,
+                                                                    .visit = collect_if_in_series,
+                                                                    .arg = &search});
+    return search.n;
+}
+
 uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t others[LIMIT_EXTENSIONS])
 {
     uint32_t n = 0, other = slot;
@@ -47,7 +146,8 @@ uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t oth
         others[n++] = other;
     for (other = slot; n < LIMIT_EXTENSIONS && is_live(apply, other = extension_next(apply->store, other));)
         others[n++] = other;
-    return n;
+    return n < LIMIT_EXTENSIONS && extension_may_have_series(apply->store, slot) ? add_detached(apply, slot, others, n)
+                                                                                 : n;
 }
 
 /* --- The request -------------------------------------------------------------------------------------------------- */

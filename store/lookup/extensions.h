@@ -18,6 +18,11 @@
 uint32_t extension_previous(const struct store *store, uint32_t slot);
 /* Records that the new grant in `slot` extends the grant `extends`, if that grant exists. */
 void extension_link(struct store *store, struct grant_id extends, uint32_t slot);
+/* Reverts extension_link() for a grant that is about to be removed. */
+void extension_forget(struct store *store, uint32_t slot);
+/* Returns false if no stored extension has the subject and resource of the grant in `slot`. It always returns false at
+ * feature level 1, where only the links define a series. */
+bool extension_may_have_series(const struct store *store, uint32_t slot);
 /* Returns the slot of the latest request to extend the grant in `slot`, in any state, or 0 if there is none in the
  * store. */
 uint32_t extension_next(const struct store *store, uint32_t slot);

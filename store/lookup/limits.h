@@ -9,6 +9,9 @@
 /* Maximum number of one subject's live grants and open requests for the roles approver, operator and auditor, so that
  * one subject cannot exhaust LIMIT_ROLE_GRANTS. */
 #define LIMIT_ROLE_GRANTS_PER_SUBJECT 8u
+/* Maximum number of one subject's live grants on one resource that a revocation examines to find the rest of a series
+ * of extensions, if a grant in the middle of the series was revoked separately. */
+#define LIMIT_SERIES_SCAN 1024u
 /* Maximum number of active logins. */
 #define LIMIT_LOGINS_LIVING 32768u
 /* Default of the lifecycle setting for how many movers may lose access without an operator's confirmation. */

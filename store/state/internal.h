@@ -151,6 +151,7 @@ struct store {
     struct requesters requesters;
     struct item_pool parent_index;
     struct table parent_index_slots;
+    uint32_t extension_counts[4096]; /* The number of stored extensions, by a hash of their subject and resource. */
     struct heap heaps[2];
     uint32_t states[GRANT_TIMED_OUT + 1]; /* Number of grants in each state. */
     uint32_t locked_logins;

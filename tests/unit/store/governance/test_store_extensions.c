@@ -1,5 +1,7 @@
 /* Tests extensions: what they inherit, how long they can prolong access, and which grants end together. */
 
+#include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/grant/terms.h"
 #include "store/limits.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"
@@ -253,6 +255,64 @@ Test(store_extensions, revoking_one_grant_of_a_chain_revokes_all)
         expect_eq(fixture_state(store, 4), GRANT_CANCELLED, "the extension can no longer be approved");
         expect_eq(outcome.n_events, 4);
         expect_eq(fixture_get(store, named).revision, outcome.revision, "its barrier follows all of the revocations");
+        store_free(store);
+    }
+}
+
+/* Returns a store with the chain 1, 2, 3, of which only grant 2 is revoked. The chain 8, 9 has the same subject,
+ * resource and start, but another action. */
+static struct store *store_with_revoked_middle(void)
+{
+    struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
+    struct command middle = extension_request(1, 2), last = extension_request(2, 3), other = fixture_request(8);
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    raise.set_feature_level.feature_level = LEVEL_SECOND;
+    fixture_must(store, raise, T0);
+    middle.request.terms.ticket = S("INC-2");
+    last.request.terms.ticket = S("INC-3");
+    other.request.terms.actions[0] = S("write");
+    give_first(store);
+    const struct command requests[] = {middle, last, other, extension_request(8, 9)};
+    const uint64_t numbers[] = {2, 3, 8, 9};
+    for (size_t i = 0; i < ARRAY_LEN(requests); i++) {
+        fixture_must(store, requests[i], T0);
+        approve_grant(store, numbers[i], T0);
+    }
+    const struct command revocation = {
+        .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.filter.ticket = S("INC-2")};
+    fixture_must(store, revocation, T0);
+    fixture_must(store, fixture_advance(100), T0);
+    expect(fixture_state(store, 2) == GRANT_REVOKED && fixture_state(store, 3) == GRANT_ACTIVE);
+    return store;
+}
+
+static struct store *restore_store(struct store *store)
+{
+    struct buf snapshot = fixture_snapshot(store, 4096);
+    struct store *restored = fixture_restore(buf_slice(&snapshot), 4096, NULL, &(struct lapse_error){0});
+    buf_free(&snapshot);
+    store_free(store);
+    return restored;
+}
+
+Test(store_extensions, G5_a_revoked_middle_grant_does_not_hide_the_rest_of_its_chain)
+{
+    enum { STORED, EXTENDED_AGAIN, REMOVED, RESTORED, CASES };
+    for (int i = 0; i < 2 * CASES; i++) {
+        struct store *store = store_with_revoked_middle();
+        if (i / 2 == EXTENDED_AGAIN) {
+            fixture_must(store, extension_request(1, 4), T0);
+            approve_grant(store, 4, T0);
+        }
+        if (i / 2 >= REMOVED)
+            fixture_must(store, fixture_advance(100), SECONDS(2));
+        expect_eq(fixture_state(store, 2), i / 2 >= REMOVED ? 0 : GRANT_REVOKED);
+        if (i / 2 == RESTORED)
+            store = restore_store(store);
+        fixture_must(store, fixture_about(COMMAND_REVOKE, i % 2 == 0 ? 1 : 3, "user:ops"), store_time_ms(store));
+        expect(fixture_state(store, 1) == GRANT_REVOKED && fixture_state(store, 3) == GRANT_REVOKED, "case %d", i);
+        expect_neq(fixture_state(store, 4), GRANT_ACTIVE, "case %d", i);
+        expect(fixture_state(store, 8) == GRANT_ACTIVE && fixture_state(store, 9) == GRANT_ACTIVE, "case %d", i);
         store_free(store);
     }
 }
