@@ -15,6 +15,9 @@
 /* Maximum number of live grants that precede a grant in its chain of extensions. One command revokes the whole
  * chain. */
 #define LIMIT_EXTENSIONS 8u
+/* Maximum number of lifted locks that the store keeps for enforcement points that may have missed them. A point that
+ * has missed a further lock terminates all of its sessions when it reconnects. */
+#define LIMIT_LIFTED_LOCKS 1024u
 /* Maximum number of exposures. Further exposures are merged into one record per principal. */
 #define LIMIT_EXPOSURES 16384u
 /* Maximum number of principals that have their own merged record for exposures beyond LIMIT_EXPOSURES. The exposures of

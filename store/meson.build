@@ -31,8 +31,8 @@ store_sources = [
     'policy/basis.c', 'policy/campaigns.c', 'policy/eligibility.c', 'policy/policies.c', 'policy/policy_decision.c',
     'policy/policy_usage.c', 'policy/role_expiry.c'),
   files(
-    'identity/accounts.c', 'identity/issuers.c', 'identity/leaver_records.c', 'identity/local_domains.c',
-    'identity/lock_records.c', 'identity/locks.c', 'identity/login_records.c', 'identity/logins.c',
+    'identity/accounts.c', 'identity/issuers.c', 'identity/leaver_records.c', 'identity/lifted_locks.c',
+    'identity/local_domains.c', 'identity/lock_records.c', 'identity/locks.c', 'identity/login_records.c', 'identity/logins.c',
     'identity/offline_certificates.c', 'identity/responsible.c'),
   files(
     'lifecycle/hold_commands.c', 'lifecycle/holds.c', 'lifecycle/leavers.c', 'lifecycle/lifecycle_settings.c',

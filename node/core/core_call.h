@@ -86,7 +86,7 @@ struct core_scan {
      * at the first item. */
     struct slice after;
     uint8_t *cursor_buffer; /* SCAN_LOCKS: the buffer that holds `after`. */
-    enum object_kind kind;  /* OBJECTS */
+    enum object_kind kind;  /* OBJECTS. SCAN_LOCKS: the kind of `after`. */
     struct slice prefix;    /* OBJECTS: selects names with this prefix. */
     bool mine;              /* OBJECTS: selects objects that concern the caller. */
     /* ISSUERS: the addresses of the members' login ports, separated by commas. Set by the core. */

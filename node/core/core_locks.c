@@ -37,21 +37,28 @@ static lapse_result add_lock(struct core_call *call, const struct object *object
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
-/* Locks may be added and removed between two slices, so the cursor is a name rather than an index. */
-static uint32_t find_first_after(const struct store *store, struct slice name)
+/* Returns the lock that follows the cursor, or NULL. Locks may be added and removed between two slices, so the cursor
+ * is a name rather than an index. An enforcement point also receives the lifted locks. They come last, so that a lock
+ * that is lifted during the scan appears in at least one of the two lists. */
+static const struct object *find_next_lock(const struct core_call *call)
 {
-    uint32_t i = name.len == 0 ? 0 : store_object_from(store, OBJECT_LOCK, name);
-    const struct object *object = store_object_at(store, OBJECT_LOCK, i);
-    return i + (name.len > 0 && object != NULL && slice_equal(object->name, name));
+    const struct store *store = core_call_store(call);
+    const struct slice after = call->scan.after;
+    const enum object_kind kind = after.len == 0 ? OBJECT_LOCK : call->scan.kind;
+    const uint32_t i = after.len == 0 ? 0 : store_object_from(store, kind, after);
+    const struct object *object = store_object_at(store, kind, i);
+    if (object != NULL && slice_equal(object->name, after))
+        object = store_object_at(store, kind, i + 1);
+    return object == NULL && kind == OBJECT_LOCK && !call->is_watch ? store_object_at(store, OBJECT_LIFTED_LOCK, 0)
+                                                                    : object;
 }
 
 void core_locks_scan(struct core_call *call)
 {
-    const struct store *store = core_call_store(call);
     const struct object *object;
     lapse_result result = lapse_ok();
-    uint32_t i = find_first_after(store, call->scan.after), n_visited = 0;
-    while ((object = store_object_at(store, OBJECT_LOCK, i)) != NULL && call->response.len < SLICE_BYTES_MAX &&
+    uint32_t n_visited = 0;
+    while ((object = find_next_lock(call)) != NULL && call->response.len < SLICE_BYTES_MAX &&
            n_visited++ < SLICE_LOCKS_MAX && lapse_is_ok(result)) {
         if (is_in_snapshot(call, object))
             result = add_lock(call, object);
@@ -62,7 +69,7 @@ void core_locks_scan(struct core_call *call)
         memcpy(at, object->name.data, object->name.len);
         call->scan.cursor_buffer = at;
         call->scan.after = slice_of(at, object->name.len);
-        i++;
+        call->scan.kind = object->kind;
     }
     call->more = object != NULL;
     core_call_finish(call, result);

@@ -1,6 +1,7 @@
 #include "store/identity/lock_records.h"
 
 #include "store/changes/objects.h"
+#include "store/identity/lifted_locks.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/leaver_lookup.h"
 #include "store/lookup/lock_lookup.h"
@@ -88,6 +89,7 @@ void locks_lift(struct apply *apply, const struct object *object, struct slice w
     struct store *store = apply->store;
     struct lock lock = locks_read(object);
     lock.lifted = why;
+    lifted_locks_keep(apply, lock);
     buf_clear(&store->scratch);
     lapse_result encoded = lock_encode(&lock, &store->scratch);
     CHECK(lapse_is_ok(encoded));

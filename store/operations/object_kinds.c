@@ -12,6 +12,7 @@
 #include "store/grants/task_end.h"
 #include "store/identity/accounts.h"
 #include "store/identity/issuers.h"
+#include "store/identity/lifted_locks.h"
 #include "store/identity/locks.h"
 #include "store/identity/logins.h"
 #include "store/lifecycle/hold_commands.h"
@@ -55,6 +56,7 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_TASK_MEMBER] = &task_member_module,
     [OBJECT_TASK_CARRIED] = &task_member_module,
     [OBJECT_EXPOSURE] = &exposure_module,
+    [OBJECT_LIFTED_LOCK] = &lifted_lock_module,
 };
 
 uint32_t object_kinds_advance(struct apply *apply, uint32_t count)

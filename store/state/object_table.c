@@ -16,6 +16,7 @@ uint32_t object_kind_max(enum object_kind kind)
     static const uint32_t most[OBJECT_KINDS] = {
         [OBJECT_POLICY] = LIMIT_POLICIES,
         [OBJECT_LOCK] = LIMIT_LOCKS + LIMIT_LOGINS + LIMIT_LEAVERS, /* See locks.c. */
+        [OBJECT_LIFTED_LOCK] = LIMIT_LIFTED_LOCKS + 1, /* The additional lock represents all further ones. */
         [OBJECT_ELIGIBILITY] = LIMIT_ELIGIBILITIES,
         [OBJECT_CAMPAIGN] = LIMIT_CAMPAIGNS,
         [OBJECT_REVIEW] = LIMIT_REVIEWS,

@@ -218,6 +218,23 @@ void guard_enforce_staged_locks(struct lapse_guard *guard, const struct lapse_ev
     guard_lock_set_free(set);
 }
 
+static bool is_denied_by_lock(void *lock, const struct lapse_guard_session *session)
+{
+    return guard_lock_denies(lock, &session->query);
+}
+
+void guard_enforce_lifted_lock(struct lapse_guard *guard, struct lapse_lock lock)
+{
+    if (lock.revision <= guard->state.known.revision)
+        return;
+    const struct session_end end = {.reason = "LOCKED", .detail = lock.reason, .revision = lock.revision};
+    pthread_mutex_lock(&guard->lock);
+    const struct session_time now = guard_session_time(guard);
+    if (guard->sessions.n > 0)
+        guard_sessions_end_matching(&guard->sessions, is_denied_by_lock, &lock, &end, &now);
+    pthread_mutex_unlock(&guard->lock);
+}
+
 static void report_removed_grant(void *arg, struct grant_id id)
 {
     const struct lapse_guard *guard = arg;

@@ -324,6 +324,9 @@ void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *ev
 /* Terminates the sessions that `staging_locks` deny after `event` has added a lock. The lock may be lifted again before
  * the snapshot is complete. */
 void guard_enforce_staged_locks(struct lapse_guard *guard, const struct lapse_event *event);
+/* Terminates the sessions that a lifted lock would deny, if it was set after the last revision that the guard has
+ * received. */
+void guard_enforce_lifted_lock(struct lapse_guard *guard, struct lapse_lock lock);
 /* Parses a SignedHead. Returns false if it is malformed. */
 bool guard_head_read(struct slice bytes, struct guard_head *head);
 /* Empties the cache and starts a new instance, unless `fenced` is true. All checks are denied from now on. */

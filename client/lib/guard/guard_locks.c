@@ -244,6 +244,19 @@ static bool entry_denies(const struct guard_set_lock *held, const struct grant_q
     return lock_denies(&(struct lock){.kind = held->kind, .target = held->target}, query, 0);
 }
 
+bool guard_lock_denies(const struct lapse_lock *lock, const struct grant_query *query)
+{
+    struct guard_set_lock entry = {.kind = (enum lock_kind)lock->kind, .target = slice_str(lock->target)};
+    if (!is_well_formed(lock))
+        return false;
+    bool denies = entry_denies(&entry, query);
+    for (size_t i = 0; i < lock->n_other_names && !denies; i++) {
+        entry.target = slice_str(lock->other_names[i]);
+        denies = entry_denies(&entry, query);
+    }
+    return denies;
+}
+
 static bool denied_at(const struct guard_lock_set *set, uint64_t hash, const struct grant_query *query)
 {
     uint32_t slot = (uint32_t)hash & set->mask;

@@ -48,5 +48,7 @@ void guard_lock_set_free(struct guard_lock_set *set);
 /* Returns whether a lock denies the query's subject, login key, SPIFFE ID, requester or resource. The resource may be a
  * subtree, as in a grant. Any thread may call it. */
 bool guard_lock_set_denies(const struct guard_lock_set *set, const struct grant_query *query);
+/* Returns true if this one lock, which need not be in a set, denies the query. */
+bool guard_lock_denies(const struct lapse_lock *lock, const struct grant_query *query);
 
 #endif

@@ -148,6 +148,8 @@ static void handle_lock_event(struct lapse_guard *guard, struct guard_locks *loc
         guard_publish_locks(guard, event);
     else if (event->type == LAPSE_EVENT_LOCKED)
         guard_enforce_staged_locks(guard, event);
+    else
+        guard_enforce_lifted_lock(guard, event->lock);
 }
 
 static bool has_id(void *arg, const struct lapse_guard_session *session)
@@ -265,7 +267,11 @@ static void handle_snapshot_grant(struct lapse_guard *guard, const struct lapse_
 
 static void handle_snapshot_lock(struct lapse_guard *guard, const struct lapse_lock *lock)
 {
-    if (begin_staging(guard) && !guard_locks_put(guard->staging_locks, lock))
+    if (!begin_staging(guard))
+        return;
+    if (*lock->lifted != '\0')
+        guard_enforce_lifted_lock(guard, *lock);
+    else if (!guard_locks_put(guard->staging_locks, lock))
         guard_stream_cancel(guard, "the node sent a snapshot with an invalid lock");
 }
 

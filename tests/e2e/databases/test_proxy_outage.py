@@ -3,8 +3,11 @@
 of the lease, within their limits."""
 
 import contextlib
+import functools
+import json
 import signal
 import time
+import types
 import unittest
 
 from test_proxy import RESOURCE, SCHEMA, Proxy, ProxyCase
@@ -32,14 +35,15 @@ class OutageTest(ProxyCase):
         )
         eventually("the proxy has a lease", lambda: "NO_GRANT" in self.proxy.psql("read", "select 1").stderr)
 
-    def try_session(self, user):
+    def try_session(self, user, person="dev1"):
         """Returns a session, or None if the proxy rejects the connection. On a busy machine, the short lease can expire
         and cause a rejection."""
+        target = types.SimpleNamespace(conninfo=functools.partial(self.proxy.conninfo, person=person))
         with contextlib.suppress(AssertionError, BrokenPipeError):
-            return self.enterContext(Session(self.proxy, user, "orders"))
+            return self.enterContext(Session(target, user, "orders"))
 
-    def session(self, user="read"):
-        return eventually("the proxy admits the session", lambda: self.try_session(user))
+    def session(self, user="read", person="dev1"):
+        return eventually("the proxy admits the session", lambda: self.try_session(user, person))
 
     def wait_rejected(self):
         eventually(
@@ -122,6 +126,30 @@ class OutageTest(ProxyCase):
         self.assertEqual(self.cluster.exposures("partitioned"), [])
         self.assertEqual(writer.ask("select 1"), "1")
         eventually("the allowed session is listed again", lambda: self.listed_grants() == [kept])
+
+    def test_G5_a_lock_that_is_lifted_during_a_partition_still_terminates_the_session(self):
+        self.start_proxy("lifted")
+        self.grant("read")
+        self.grant("read", subject="user:dev2")
+        locked, bystander = self.session(), self.session(person="dev2")
+        with self.partitioned():
+            lock = ("lock", "subject", "user:dev1", "--reason", "laptop stolen", "--output", "json")
+            barrier = json.loads(self.cluster.lapse("operator", *lock, code=7).stdout)["barrier"]["id"]
+            self.cluster.lapse("operator", "unlock", "subject:user:dev1")
+            self.assertEqual(locked.ask("select 1"), "1")
+        eventually(
+            "the lock succeeds", lambda: not self.cluster.lapse("operator", "barrier", barrier, code=None).returncode
+        )
+        self.assertNotIn(locked.pid, self.backends())
+        self.assert_told(locked, "LOCKED: laptop stolen")
+        self.assertEqual(bystander.ask("select 1"), "1")
+
+        # A session from after the lock survives the next snapshot, which still includes the lifted lock.
+        later = self.session()
+        with self.partitioned():
+            self.cluster.lapse("operator", "revoke", self.grant("write"), "--reason", "a test", code=7)
+        eventually("the proxy has reported", lambda: self.cluster.exposures("lifted") == [])
+        self.assertEqual(later.ask("select 1"), "1")
 
     def test_G3_the_deadline_terminates_a_session_without_a_lease(self):
         self.start_proxy("deadline")

@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "proto/api/json.h"
 #include "proto/command/event_types.h"
+#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"
@@ -526,6 +527,20 @@ static void seed_exposures(struct scenario *scenario)
 
 /* --- The scenario ------------------------------------------------------------------------------------------------- */
 
+/* Lifts a lock while an exposure is open, so that the store keeps it. */
+static void seed_lifted_lock(struct scenario *scenario)
+{
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    raise.set_feature_level.feature_level = LEVEL_SECOND;
+    for (struct point point; store_point_at(scenario->store, 0, &point);) /* These points support only level 1. */
+        apply_step(scenario, (struct command){
+                                 .type = COMMAND_DEREGISTER_POINT,
+                                 .deregister_point = {.instance = point.instance, .cause = POINT_END_LEASE_EXPIRED}});
+    apply_step(scenario, raise);
+    put_lock(scenario, "lock-point-barrier", LOCK_POINT, "edge-8", 0);
+    apply_step(scenario, by_ops(COMMAND_UNLOCK, "subject:user:dev2", "found again"));
+}
+
 static void seed_governed_snapshot(struct store *store)
 {
     struct buf bytes = fixture_snapshot(store, 4096);
@@ -565,6 +580,7 @@ void seed_events(void)
     seed_changes(&scenario, &rule);
     new_epoch(&scenario);
     wrong_clocks(&scenario);
+    seed_lifted_lock(&scenario);
     seed_governed_snapshot(scenario.store);
     /* Let everything expire. */
     scenario.now_ms = T0 + 400 * DAY_MS;

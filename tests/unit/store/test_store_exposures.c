@@ -1344,3 +1344,64 @@ Test(store_exposures, E8_a_later_instance_reports_the_end_of_a_forgotten_session
     expect(log.n == 1 && log.types[0] == STORE_EVENT_SESSION_ENDED);
     points_finish(store);
 }
+
+/* --- Locks on points, and lifted locks --- */
+
+static struct command unlock_command(const char *name)
+{
+    return fixture_named(COMMAND_UNLOCK, "user:ops", name);
+}
+
+Test(store_exposures, G5_a_point_lock_succeeds_only_when_the_work_of_the_point_has_verifiably_ended)
+{
+    struct store *store = store_with_two_points();
+    struct command bystander = register_command("bystander", 9, TERMINATION_WHILE_RUNNING);
+    bystander.register_point.feature_level = LEVEL_SECOND;
+    bystander.register_point.locations = S("db/* db-2");
+    must_apply(store, bystander);
+    must_apply(store, points_end(9, POINT_END_LEASE_EXPIRED));
+    const uint64_t id = must_apply(store, lock_command(LOCK_POINT, "edge-1"));
+    expect_eq(points_barrier(store, id).points, 1);
+    expect_not(store_barrier_waits_for(store, id, fixture_random_id(1)));
+    must_apply(store, fixture_receipt(id, 1, RECEIPT_ENFORCED, T0));
+    expect_eq(outcome_of(store, id), OUTCOME_PENDING, "the confirmation of a locked point is no evidence");
+    must_apply(store, points_end(1, POINT_END_LEFT));
+    expect_eq(outcome_of(store, id), OUTCOME_NOT_ENDED);
+    const uint64_t again = must_apply(store, lock_command(LOCK_POINT, "edge-1"));
+    expect_eq(outcome_of(store, again), OUTCOME_NOT_ENDED);
+
+    const struct unverified_session leftover = fixture_unverified(1, 1);
+    const uint64_t revision = store_revision(store);
+    must_apply(store, fixture_report(2, (struct exposure_report){2, revision, revision}, &leftover, 1));
+    expect_eq(outcome_of(store, id), OUTCOME_FAILED, "the scan has found a session that it could not terminate");
+    submit_report(store, 2, 3, NULL);
+    expect_eq(outcome_of(store, id), OUTCOME_ENFORCED);
+    expect_eq(outcome_of(store, again), OUTCOME_ENFORCED);
+    expect(slice_equal(only_exposure(store).point, S("bystander")));
+    points_finish(store);
+}
+
+Test(store_exposures, a_lifted_lock_is_kept_only_if_a_point_may_have_missed_it)
+{
+    struct store *store = store_with_two_points();
+    expect_eq(apply_and_confirm(store, lock_command(LOCK_SUBJECT, "user:dev1")), OUTCOME_ENFORCED);
+    must_apply(store, unlock_command("subject:user:dev1"));
+    expect_null(store_object_at(store, OBJECT_LIFTED_LOCK, 0));
+    must_apply(store, lock_command(LOCK_SUBJECT, "user:dev1"));
+    must_apply(store, unlock_command("subject:user:dev1"));
+    expect_not_null(store_object(store, OBJECT_LIFTED_LOCK, S("subject:user:dev1")), "its barrier is open");
+
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    for (uint32_t i = 1; i < LIMIT_LIFTED_LOCKS + 2; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "resource:db/%u", i);
+        expect_null(i <= LIMIT_LIFTED_LOCKS ? store_object(store, OBJECT_LIFTED_LOCK, S("resource:*")) : NULL);
+        must_apply(store, lock_command(LOCK_RESOURCE, strchr(name, ':') + 1));
+        must_apply(store, unlock_command(name));
+    }
+    expect_not_null(store_object(store, OBJECT_LIFTED_LOCK, S("resource:*")), "the excess locks are widened");
+    expect_null(store_object_at(store, OBJECT_LIFTED_LOCK, LIMIT_LIFTED_LOCKS + 1));
+    advance_to(store, T0 + LIMIT_MAX_STALE_MS);
+    expect_not_null(store_object_at(store, OBJECT_LIFTED_LOCK, LIMIT_LIFTED_LOCKS));
+    points_finish(store);
+}
