@@ -139,5 +139,8 @@ void core_objects_list(struct core_call *call)
         result = call->scan.kind == OBJECT_CLUSTER ? add_lifecycle(call) : add_objects(call, &last);
     if (lapse_is_ok(result))
         result = PROTO_ENCODE(&call->response, list_policies_response, .next_page_token = last);
+    if (lapse_is_ok(result) && call->scan.kind == OBJECT_HOLD)
+        result = PROTO_ENCODE(&call->response, list_holds_response,
+                              .evaluating = store_is_evaluating_movers(core_call_store(call)));
     core_call_finish(call, result);
 }

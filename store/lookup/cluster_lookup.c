@@ -67,6 +67,11 @@ struct leader_preference store_preference(const struct store *store)
     return preference;
 }
 
+bool store_is_evaluating_movers(const struct store *store)
+{
+    return store->movers.has_work;
+}
+
 struct lifecycle_settings store_lifecycle(const struct store *store)
 {
     const struct object *object = object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_LIFECYCLE));

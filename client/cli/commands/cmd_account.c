@@ -9,7 +9,9 @@
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
 #include "client/cli/known_name.h"
+#include "client/cli/outcome.h"
 #include "client/cli/output.h"
+#include "client/cli/side_effects.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
 
@@ -92,7 +94,7 @@ static int cmd_account_remove(struct cli *cli)
     (void)snprintf(name, sizeof name, "%s %s", issuer_of(cli->operands[0]), cli->operands[1]);
     if (!lapse_is_ok(lapse_remove_account(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
-    return output_change(cli, name, "is removed", &done);
+    return side_effects_report(cli, NULL, name, "is removed", &done);
 }
 
 /* ---- move */
@@ -102,6 +104,7 @@ struct moving {
     const char *to;
     json_t *ids; /* Maps old IDs to new IDs; NULL if the IDs stay the same. */
     uint32_t moved, left;
+    struct side_effects effects;
 };
 
 /* Reads a line OLD-ID,NEW-ID for each account. */
@@ -152,7 +155,7 @@ static lapse_result move_account(void *arg, const void *item, int64_t now_ms, st
         return result;
     result = lapse_remove_account(moving->cli->client, &old, moving->cli->timeout_ms, &done, error);
     if (lapse_is_ok(result))
-        lapse_change_free(&done);
+        side_effects_add(&moving->effects, &done);
     return result;
 }
 
@@ -172,14 +175,16 @@ static int cmd_account_move(struct cli *cli)
     if (moving.left > 0)
         fprintf(stderr, "lapse: %" PRIu32 " account%s not moved: no new id was given\n", moving.left,
                 moving.left == 1 ? "" : "s");
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(result)) {
+        side_effects_free(&moving.effects);
         return cli_fail(&error);
+    }
     if (cli_output(cli) == CLI_JSON)
         output_json_line(cli->out, json_pack("{s:i, s:i}", "moved", (int)moving.moved, "left", (int)moving.left));
     else
         fprintf(cli->out, "%" PRIu32 " account%s of %s moved to %s\n", moving.moved, moving.moved == 1 ? "" : "s",
                 cli->operands[0], moving.to);
-    return moving.left > 0 ? CLI_INCOMPLETE : CLI_OK;
+    return outcome_worst(moving.left > 0 ? CLI_INCOMPLETE : CLI_OK, side_effects_await(cli, &moving.effects));
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
@@ -254,9 +259,10 @@ const struct cli_command command_account_remove = {
     .operands_min = 2,
     .operands_max = 2,
     .summary = "remove a user's account at an issuer",
-    .details = "The account's logins become invalid immediately. Grants that depended on its groups are revoked "
-               "shortly afterwards, unless the revocation is held for confirmation (lapse lifecycle show). The user "
-               "keeps all other access and all other accounts. Requires the operator role.",
+    .details = "The account's logins become invalid immediately. Grants that depended on its groups are revoked, "
+               "unless the revocation is held for confirmation (lapse lifecycle show). The user keeps all other "
+               "access and all other accounts. Requires the operator role. The exit codes are those of `lapse "
+               "revoke`.",
     .flags = remove_flags,
     .examples = account_remove_examples,
     .run = cmd_account_remove,

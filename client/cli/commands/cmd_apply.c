@@ -22,6 +22,7 @@
 #include "client/limits.h"
 #include "client/cli/policy/policy_diff.h"
 #include "client/audit/records/record_source.h"
+#include "client/cli/side_effects.h"
 #include "client/lib/api.h"
 #include "proto/policy/admin_roles.h"
 
@@ -415,7 +416,7 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
     const struct lapse_apply_changes_args args = {
         .changes = {.reason = cli_text(cli, "reason"), .source = cli_text(cli, "source")}};
     struct lapse_error error;
-    bool may_revoke = false;
+    struct side_effects effects = {0};
     int outcome = CLI_OK;
     for (uint32_t from = 0, n; from < changes->n_sent; from += n) {
         bool has_policy = false;
@@ -434,17 +435,16 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
                     n == 1 ? "change is" : "changes are", *revision);
         for (const struct change *change = changes->all + from; change < changes->all + from + n; change++) {
             has_policy = has_policy || change->item.policy.len > 0;
-            may_revoke = may_revoke || (change->was != NULL && change->item.kind > ITEM_POLICY);
+            if (effects.revision == 0 && change->was != NULL &&
+                (change->item.kind != ITEM_POLICY || change->item.policy.len == 0))
+                effects.revision = *revision;
         }
         if (has_policy)
             outcome = outcome_worst(outcome, await_barriers(cli, *revision));
     }
     /* Ignore the result, because this check only prints warnings. */
     (void)warn_unmatched(cli, changes, true, &error).code;
-    if (may_revoke && cli_output(cli) == CLI_TABLE)
-        fputs("If this revokes the access of many users, the revocation is held until an operator confirms it; see "
-              "`lapse lifecycle show`.\n",
-              stderr);
+    outcome = outcome_worst(outcome, side_effects_await(cli, &effects));
     return outcome_worst(outcome, await_policies(cli, changes));
 }
 

@@ -12,7 +12,9 @@
 #include "base/time_parse.h"
 #include "client/cli/command.h"
 #include "client/cli/known_name.h"
+#include "client/cli/outcome.h"
 #include "client/cli/output.h"
+#include "client/cli/side_effects.h"
 #include "client/cli/voters.h"
 #include "client/lib/call.h"
 #include "client/lib/membership.h"
@@ -324,6 +326,15 @@ static lapse_result send_role_expiry(struct cli *cli, const struct lapse_set_rol
     return result;
 }
 
+/* Returns true if the command leaves the member without the role requester, on which grants depend. */
+static bool may_revoke_grants(const struct cli *cli)
+{
+    for (int i = 1; i < cli->n_operands; i++)
+        if (strcmp(cli->operands[i], "requester") == 0)
+            return false;
+    return cli->command != &command_cluster_roles_certify;
+}
+
 static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
 {
     const bool certifies = cli->command == &command_cluster_roles_certify;
@@ -350,7 +361,7 @@ static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
         output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
     else
         fprintf(cli->out, "Done, at revision %" PRIu64 ".\n", change.revision);
-    return CLI_OK;
+    return may_revoke_grants(cli) ? side_effects_await(cli, &(struct side_effects){change.revision}) : CLI_OK;
 }
 
 static bool names_enforcer(const struct cli *cli)
@@ -434,10 +445,10 @@ static int cmd_set_time(struct cli *cli)
         return cli_usage_error(cli, "specify either --keep-grants or --revoke-grants, not both");
     if (!lapse_is_ok(lapse_set_time(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
-    if (cli_output(cli) != CLI_JSON)
-        return print_time(cli);
-    output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
-    return CLI_OK;
+    if (cli_output(cli) == CLI_JSON)
+        output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
+    const int code = cli_output(cli) == CLI_JSON ? CLI_OK : print_time(cli);
+    return args.revoke_grants ? outcome_worst(code, outcome_of_barrier(cli, change.revision)) : code;
 }
 
 static int cmd_transfer(struct cli *cli)
@@ -798,7 +809,7 @@ const struct cli_command command_cluster_roles_set = {
                "must log in once before they can get any role other than requester. The roles are: " ROLES
                ". The approver, operator and auditor roles expire after 365 days, unless you specify another expiry. "
                "Setting them again without an expiry keeps the current one (lapse cluster roles list --standing). If "
-               "a user loses the requester role, the user's grants are revoked shortly afterwards, unless the "
+               "a user loses the requester role, the user's grants are revoked, unless the "
                "revocation is held for confirmation (lapse lifecycle show). Requires the operator role. A temporary "
                "operator can assign and remove only the requester role.",
     .flags = roles_set_flags,

@@ -6,6 +6,7 @@
 #include "client/cli/command.h"
 #include "client/cli/known_name.h"
 #include "client/cli/output.h"
+#include "client/cli/side_effects.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
 #include "proto/policy/admin_roles.h"
@@ -36,7 +37,7 @@ static int cmd_eligibility_put(struct cli *cli)
     lapse_result result = lapse_put_eligibility(cli->client, &args, cli->timeout_ms, &change, &error);
     cli_list_free(resources, n_resources);
     cli_list_free(actions, n_actions);
-    return lapse_is_ok(result) ? output_change(cli, cli->operands[0], "is saved", &change)
+    return lapse_is_ok(result) ? side_effects_report(cli, NULL, cli->operands[0], "is saved", &change)
                                : known_name_fail(cli, &cli_eligibilities, &error);
 }
 
@@ -120,8 +121,9 @@ static int cmd_end(struct cli *cli)
     struct lapse_error error;
     lapse_result result = campaign ? lapse_close_campaign(cli->client, &args, cli->timeout_ms, &change, &error)
                                    : lapse_remove_eligibility(cli->client, &args, cli->timeout_ms, &change, &error);
-    return lapse_is_ok(result) ? output_change(cli, cli->operands[0], campaign ? "is closed" : "is removed", &change)
-                               : known_name_fail(cli, campaign ? &cli_campaigns : &cli_eligibilities, &error);
+    return lapse_is_ok(result)
+               ? side_effects_report(cli, NULL, cli->operands[0], campaign ? "is closed" : "is removed", &change)
+               : known_name_fail(cli, campaign ? &cli_campaigns : &cli_eligibilities, &error);
 }
 
 /* ---- lists */
@@ -311,7 +313,7 @@ const struct cli_command command_eligibility_remove = {
     .operands_min = 1,
     .operands_max = 1,
     .summary = "remove an eligibility",
-    .details = "Grants that were requested with this eligibility are revoked shortly afterwards, unless something "
+    .details = "Grants that were requested with this eligibility are revoked, unless something "
                "else allows them or the revocation is held for confirmation (lapse lifecycle show). Requires the "
                "operator role.",
     .flags = reason_flags,

@@ -11,6 +11,7 @@
 #include "client/cli/issuers.h"
 #include "client/cli/lists.h"
 #include "client/cli/policy/issuer_yaml.h"
+#include "client/cli/side_effects.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
 #include "proto/api/claims.h"
@@ -58,16 +59,22 @@ static int cmd_issuer_apply(struct cli *cli)
 
 /* ---- remove, release-name */
 
-static lapse_result remove_account(void *cli_, const void *item, int64_t now_ms, struct lapse_error *error)
+struct issuer_removal {
+    struct cli *cli;
+    struct side_effects effects;
+};
+
+static lapse_result remove_account(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
-    struct cli *cli = cli_;
+    struct issuer_removal *removal = arg;
+    struct cli *cli = removal->cli;
     const struct lapse_account *account = item;
     const struct lapse_remove_args args = {.name = account->name, .reason = "its issuer was removed"};
     struct lapse_change done;
     (void)now_ms;
     lapse_result result = lapse_remove_account(cli->client, &args, cli->timeout_ms, &done, error);
     if (lapse_is_ok(result))
-        lapse_change_free(&done);
+        side_effects_add(&removal->effects, &done);
     return result;
 }
 
@@ -81,16 +88,20 @@ static int cmd_issuer_remove(struct cli *cli)
         .page_size = LIMIT_PAGE, .page_token = cli->page_token, .prefix = prefix};
     struct lapse_change done;
     struct lapse_error error;
+    struct issuer_removal removal = {cli};
     const bool frees = cli->command == &command_issuer_release_name;
     (void)snprintf(prefix, sizeof prefix, "%.*s ", LIMIT_POLICY, cli->operands[0]);
     lapse_result result = frees || !cli_given(cli, "accounts")
                               ? lapse_ok()
-                              : cli_list_each(cli, &cli_accounts, &accounts, remove_account, cli, &error);
+                              : cli_list_each(cli, &cli_accounts, &accounts, remove_account, &removal, &error);
     if (lapse_is_ok(result))
         result = frees ? lapse_free_name(cli->client, &args, cli->timeout_ms, &done, &error)
                        : lapse_remove_issuer(cli->client, &args, cli->timeout_ms, &done, &error);
-    return lapse_is_ok(result) ? output_change(cli, cli->operands[0], frees ? "is released" : "is removed", &done)
-                               : cli_fail(&error);
+    if (lapse_is_ok(result))
+        return side_effects_report(cli, &removal.effects, cli->operands[0], frees ? "is released" : "is removed",
+                                   &done);
+    side_effects_free(&removal.effects);
+    return cli_fail(&error);
 }
 
 /* ---- list */

@@ -13,6 +13,7 @@
 #include "client/cli/policy_change.h"
 #include "client/cli/policy_example.h"
 #include "client/cli/policy/policy_diff.h"
+#include "client/cli/side_effects.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
 
@@ -294,6 +295,7 @@ static int cmd_policy_remove(struct cli *cli)
     struct lapse_remove_args args = {cli_text(cli, "request-id"), cli->operands[0], cli_text(cli, "reason")};
     struct lapse_change change;
     struct lapse_error error;
+    struct side_effects effects = {0};
     json_t *losses = NULL;
     lapse_result result = cli_given(cli, "last") ? lapse_ok() : check_last(cli, &error);
     if (lapse_is_ok(result))
@@ -304,10 +306,10 @@ static int cmd_policy_remove(struct cli *cli)
     if (lapse_is_ok(result)) {
         print_result(cli, cli->operands[0], "removed", 0);
         policy_change_print_losses(cli, stderr, losses);
-        lapse_change_free(&change);
+        side_effects_add(&effects, &change);
     }
     json_decref(losses);
-    return lapse_is_ok(result) ? CLI_OK : known_name_fail(cli, &cli_policies, &error);
+    return lapse_is_ok(result) ? side_effects_await(cli, &effects) : known_name_fail(cli, &cli_policies, &error);
 }
 
 static int cmd_policy_example(struct cli *cli)

@@ -11,6 +11,7 @@
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
 #include "client/cli/output.h"
+#include "client/cli/side_effects.h"
 #include "client/lib/text/value.h"
 
 /* This prefix lets secret scanners recognize a token. */
@@ -68,7 +69,7 @@ static int cmd_scim_remove(struct cli *cli)
     struct lapse_error error;
     if (!lapse_is_ok(lapse_remove_scim_client(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
-    return output_change(cli, args.name, "is removed", &done);
+    return side_effects_report(cli, NULL, args.name, "is removed", &done);
 }
 
 /* ---- list, leavers */

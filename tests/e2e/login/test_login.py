@@ -40,6 +40,7 @@ from harness import (
     run,
     services,
 )
+from point import Point
 
 # Simulates another local user, who opens the login URL as soon as it appears on a browser's command line.
 THIEF = """
@@ -474,6 +475,13 @@ rules:
         self.assertIn("log in again", dev.lapse("list", code=ENDED))
         dev.log_in("--issuer", "corp")
         dev.lapse("list")
+
+    def test_G5_removing_an_account_waits_until_every_point_denies_its_logins(self):
+        self.person("dev41").log_in("--issuer", "corp")
+        with Point(self.cluster, "mute", lease_ms=2000) as mute:
+            mute.acknowledges = False
+            self.cluster.lapse("operator", "account", "remove", "corp", "sub-dev41")
+            self.assertFalse(mute.promised())
 
     def test_offboarded_user_cannot_log_in_again(self):
         dev = self.person("dev5")

@@ -441,6 +441,7 @@ static void query_cluster(struct run *run)
     QUERY(store_cluster_time(store));
     QUERY(store_has_distant_nodes(store));
     QUERY(store_lifecycle(store));
+    QUERY(store_is_evaluating_movers(store));
     QUERY(store_preference(store));
     QUERY(store_local_domains(store));
     QUERY(store_time_ms(store));

@@ -1,0 +1,136 @@
+#include "client/cli/side_effects.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/audit/records/record_source.h"
+#include "client/cli/outcome.h"
+#include "client/cli/output.h"
+#include "client/lib/api.h"
+
+#define POLL_INTERVAL_MS 20
+
+static void add_barrier(struct side_effects *effects, uint64_t id)
+{
+    if (id == 0 || (effects->n_barriers > 0 && effects->barriers[effects->n_barriers - 1] == id))
+        return;
+    effects->barriers = mem_realloc(effects->barriers, (effects->n_barriers + 1) * sizeof *effects->barriers);
+    effects->barriers[effects->n_barriers++] = id;
+}
+
+static void note_change(struct side_effects *effects, const struct lapse_change *done)
+{
+    if (effects->revision == 0)
+        effects->revision = done->revision;
+    add_barrier(effects, done->barrier.id);
+}
+
+void side_effects_add(struct side_effects *effects, struct lapse_change *done)
+{
+    note_change(effects, done);
+    lapse_change_free(done);
+}
+
+void side_effects_free(struct side_effects *effects)
+{
+    free(effects->barriers);
+    *effects = (struct side_effects){0};
+}
+
+/* Reads the holds as soon as the cluster has evaluated all grants. On success, the caller releases `holds`. */
+static lapse_result await_evaluation(struct cli *cli, struct lapse_hold_list *holds, struct lapse_error *error)
+{
+    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE};
+    for (const int64_t deadline_ms = clock_boot_ms() + cli->timeout_ms;; (void)usleep(POLL_INTERVAL_MS * 1000)) {
+        const lapse_result result = lapse_list_holds(cli->client, &args, cli->timeout_ms, holds, error);
+        if (!lapse_is_ok(result) || !holds->evaluating)
+            return result;
+        lapse_hold_list_free(holds);
+        if (clock_boot_ms() >= deadline_ms)
+            return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED,
+                              "the cluster is still evaluating which grants to revoke; check them with `lapse list`");
+    }
+}
+
+/* Prints the open holds on revocations. Returns CLI_INCOMPLETE if one has opened after `revision`. An older hold may
+ * include the change's revocations, but the cluster does not record that. */
+static int report_holds(const struct lapse_hold_list *holds, uint64_t revision)
+{
+    int code = CLI_OK;
+    for (const struct lapse_hold *hold = holds->holds; hold < holds->holds + holds->n_holds; hold++) {
+        if (hold->kind != LAPSE_HOLD_MOVERS)
+            continue;
+        fputs(hold->revision > revision ? "lapse: the change is committed, but grants are still active, because "
+                                          "revoking the access of this many users requires confirmation"
+                                        : "Note: grants that depended on this change may be waiting in an open hold",
+              stderr);
+        fputs("; see `lapse lifecycle show ", stderr);
+        output_text(stderr, hold->name);
+        fputs("`\n", stderr);
+        code = hold->revision > revision ? CLI_INCOMPLETE : code;
+    }
+    return code;
+}
+
+static void add_cluster_revocation(void *effects, const struct lapse_audit_record *record)
+{
+    struct lapse_event event;
+    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, NULL)))
+        return;
+    if (event.grant.ended_by[0] == '\0')
+        add_barrier(effects, event.barrier_id);
+    codec_release(&schema_event, &event);
+}
+
+/* Waits for the background revocations, and adds their barriers. Returns an exit code. */
+static int find_cluster_revocations(struct cli *cli, struct side_effects *effects)
+{
+    static const enum lapse_event_type types[] = {LAPSE_EVENT_REVOKED};
+    static const struct lapse_audit_callbacks callbacks = {add_cluster_revocation, NULL};
+    struct lapse_hold_list holds;
+    struct lapse_error error;
+    int code = CLI_OK;
+    lapse_result result = await_evaluation(cli, &holds, &error);
+    if (result.code == LAPSE_PERMISSION_DENIED) { /* The caller has given up an entitlement of their own. */
+        fputs("Note: dependent grants are revoked in the background, which only an operator can verify.\n", stderr);
+        return CLI_OK;
+    }
+    if (lapse_is_ok(result)) {
+        const struct lapse_audit_tail_args args = {
+            {.types = types, .n_types = ARRAY_LEN(types)}, effects->revision + 1, holds.revision};
+        code = report_holds(&holds, effects->revision);
+        lapse_hold_list_free(&holds);
+        result = record_source_read(cli->client, cli->timeout_ms, &args, &callbacks, effects, &error);
+    }
+    if (lapse_is_ok(result))
+        return code;
+    fputs("lapse: the change is committed, but it is unknown whether the access that depended on it has ended\n",
+          stderr);
+    return cli_fail(&error);
+}
+
+int side_effects_await(struct cli *cli, struct side_effects *effects)
+{
+    fflush(cli->out);
+    int code = effects->revision == 0 ? CLI_OK : find_cluster_revocations(cli, effects);
+    for (size_t i = 0; i < effects->n_barriers && code != CLI_UNAVAILABLE; i++)
+        code = outcome_worst(code, outcome_of_barrier(cli, effects->barriers[i]));
+    side_effects_free(effects);
+    return code;
+}
+
+int side_effects_report(struct cli *cli, struct side_effects *effects, const char *name, const char *what,
+                        struct lapse_change *done)
+{
+    struct side_effects only = {0};
+    effects = effects != NULL ? effects : &only;
+    note_change(effects, done);
+    if (cli_output(cli) == CLI_TABLE) { /* Omit the barrier, which has no outcome yet. */
+        done->barrier.points = 0;
+        done->barrier.first_outcome = LAPSE_OUTCOME_PENDING;
+    }
+    (void)output_change(cli, name, what, done);
+    return side_effects_await(cli, effects);
+}
