@@ -67,5 +67,7 @@
 #define LIMIT_LOGIN_PEM (64u * 1024)
 /* Maximum number of exposures in the response to GetBarrier. */
 #define LIMIT_BARRIER_EXPOSURES 100u
+/* Maximum number of grants that a response lists as remaining after a revocation or lock. */
+#define LIMIT_REMAINING_GRANTS 20u
 
 #endif

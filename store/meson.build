@@ -43,7 +43,8 @@ store_sources = [
     'operations/apply.c', 'operations/apply_approve.c', 'operations/apply_request.c', 'operations/binding.c',
     'operations/change_sets.c', 'operations/command_validate.c', 'operations/decision.c', 'operations/dispatch.c',
     'operations/known_names.c', 'operations/object_kinds.c', 'operations/offers.c', 'operations/points.c',
-    'operations/presenters.c', 'operations/query.c', 'operations/store.c', 'operations/waiting.c'),
+    'operations/presenters.c', 'operations/query.c', 'operations/remaining_access.c',
+    'operations/store.c', 'operations/waiting.c'),
   files(
     'snapshot/restore.c', 'snapshot/restore_points.c', 'snapshot/snapshot_grant.c', 'snapshot/view.c', 'snapshot/view_points.c')]
 store_lib = static_library('lapse-store', store_sources,

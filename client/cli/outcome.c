@@ -12,6 +12,7 @@
 #include "client/cli/flags.h"
 #include "client/audit/records/record_source.h"
 #include "client/audit/reports/exposure_trail.h"
+#include "client/cli/remaining.h"
 #include "client/lib/api.h"
 
 #define POLL_INTERVAL_MS 50
@@ -263,12 +264,33 @@ bool outcome_is_check_only(const struct outcome *outcome)
     return barrier->points > 0 && barrier->received == barrier->points && barrier->exposures == 0;
 }
 
+void outcome_print_json(struct outcome *outcome, const struct codec_message *message, const void *response,
+                        const struct lapse_barrier *barrier)
+{
+    json_t *json = output_response_json(message, response, outcome->request_id);
+    if (outcome->lists_remaining && barrier->id != 0)
+        json_object_set_new(json, "remaining", remaining_fetch(outcome->cli, barrier->id, outcome->grant_id));
+    output_json_line(outcome->cli->out, json);
+}
+
+static void print_remaining(const struct outcome *outcome, const struct lapse_barrier *barrier)
+{
+    struct cli *cli = outcome->cli;
+    if (!outcome->lists_remaining || barrier->id == 0 || cli_output(cli) == CLI_JSON)
+        return;
+    fflush(cli->out);
+    json_t *remaining = remaining_fetch(cli, barrier->id, outcome->grant_id);
+    remaining_print(cli_output(cli) == CLI_TABLE ? cli->out : stderr, remaining);
+    json_decref(remaining);
+}
+
 int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier)
 {
     const bool has_no_outcome = barrier->id == 0 && outcome->failure.code == LAPSE_OK;
     const int code = !outcome->is_required || has_no_outcome ? CLI_OK : outcome_exit_code(barrier, CLI_UNAVAILABLE);
     if (outcome->view.barrier.id != 0)
         outcome_print_exposures(outcome->cli, &outcome->view);
+    print_remaining(outcome, barrier);
     lapse_barrier_view_free(&outcome->view);
     if (code == CLI_OK)
         return code;
@@ -301,7 +323,12 @@ int outcome_report_change(struct outcome *outcome, const char *name, const char 
     struct lapse_barrier barrier = done->barrier;
     barrier.grant_id = ""; /* output_change releases `done` */
     done->replayed = done->replayed && outcome->failure.code == LAPSE_OK;
-    (void)output_change(outcome->cli, name, what, done);
+    if (cli_output(outcome->cli) == CLI_JSON) {
+        outcome_print_json(outcome, &schema_change, done, &barrier);
+        lapse_change_free(done);
+    } else {
+        (void)output_change(outcome->cli, name, what, done);
+    }
     return outcome_finish(outcome, &barrier);
 }
 

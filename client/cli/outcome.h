@@ -18,6 +18,8 @@ struct outcome {
     int64_t deadline_ms;
     /* The command succeeds only if access has verifiably ended. It is false with --until committed or received. */
     bool is_required;
+    /* outcome_print_json and outcome_finish also print the access that remains. */
+    bool lists_remaining;
     bool waits;                     /* --wait was given. */
     struct lapse_error failure;     /* The call's error; LAPSE_OK if it succeeded. */
     struct lapse_barrier_view view; /* The last response of GetBarrier; zeroed if there is none. */
@@ -35,6 +37,9 @@ void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier);
 /* Returns whether all points of the awaited barrier are check-only. Such points have no sessions or tool calls to
  * report. */
 bool outcome_is_check_only(const struct outcome *outcome);
+/* Prints the command's response as JSON. With `lists_remaining`, the object also has the member "remaining". */
+void outcome_print_json(struct outcome *outcome, const struct codec_message *message, const void *response,
+                        const struct lapse_barrier *barrier);
 /* Prints the exposures and the error of a failed command, or the attestations on which its success depends. Releases
  * `outcome`, and returns the exit code. */
 int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier);

@@ -58,15 +58,20 @@ void output_json_message(FILE *out, const struct codec_message *message, const v
     print_message(out, message, object, false);
 }
 
-void output_json_response(FILE *out, const struct codec_message *message, const void *object, const char *request_id)
+json_t *output_response_json(const struct codec_message *message, const void *object, const char *request_id)
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
     message_json_text(message, object, false, &text);
     json_t *json = json_loadb((const char *)text.data, text.len, 0, NULL);
     CHECK(json != NULL && json_object_set_new(json, "requestId", json_string(request_id)) == 0);
-    output_json_line(out, json);
     buf_free(&text);
+    return json;
+}
+
+void output_json_response(FILE *out, const struct codec_message *message, const void *object, const char *request_id)
+{
+    output_json_line(out, output_response_json(message, object, request_id));
 }
 
 void output_json_message_plain(FILE *out, const struct codec_message *message, const void *object)

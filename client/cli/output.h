@@ -17,6 +17,8 @@ void output_json_line(FILE *out, json_t *json);
 void output_json_message(FILE *out, const struct codec_message *message, const void *object);
 /* Like output_json_message, and adds the call's ID as "requestId". */
 void output_json_response(FILE *out, const struct codec_message *message, const void *object, const char *request_id);
+/* Returns the object that output_json_response prints. The caller releases it. */
+json_t *output_response_json(const struct codec_message *message, const void *object, const char *request_id);
 /* Like output_json_message, but prints 64-bit integers as numbers instead of strings. */
 void output_json_message_plain(FILE *out, const struct codec_message *message, const void *object);
 /* Prints a document in the format given by --format (DOCUMENT_FLAG) and --output. Releases `document`. */

@@ -42,8 +42,10 @@ static lapse_result prepare_get_barrier(const struct unary_request *request, str
                             "revocation returned)");
     if (lapse_is_ok(result) && message.grant_id[0] != '\0')
         result = parse_grant_id(message.grant_id, &call->grant, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
         call->barrier = message.barrier;
+        call->scan.with_remaining = message.with_remaining;
+    }
     return result;
 }
 

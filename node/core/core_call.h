@@ -89,6 +89,7 @@ struct core_scan {
     enum object_kind kind;  /* OBJECTS. SCAN_LOCKS: the kind of `after`. */
     struct slice prefix;    /* OBJECTS: selects names with this prefix. */
     bool mine;              /* OBJECTS: selects objects that concern the caller. */
+    bool with_remaining;    /* BARRIER: also lists the access that remains. */
     /* ISSUERS: the addresses of the members' login ports, separated by commas. Set by the core. */
     struct slice login_addresses;
 };

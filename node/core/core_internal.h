@@ -262,6 +262,8 @@ void core_call_look_up_caller(struct core_call *call);
 void core_points_list(struct core_call *call);
 void core_exposures_list(struct core_call *call);
 void core_points_barrier(struct core_call *call);
+/* Appends GetBarrierResponse.remaining to the response. Fails with RESOURCE_EXHAUSTED if the response is full. */
+lapse_result core_remaining_add(struct core_call *call, const struct barrier *barrier) LAPSE_MUST_USE;
 void core_points_find(struct core_call *call);
 
 /* core_sessions.c: open sessions, and calls that wait for a session to terminate. */

@@ -281,7 +281,7 @@ static lapse_result encode_barrier(struct core_call *call, const struct barrier 
                                .omitted = barrier->points > LIMIT_PAGE ? barrier->points - LIMIT_PAGE : 0);
     if (lapse_is_ok(page.result))
         store_barrier_exposures(core_call_store(call), barrier->id, add_summary, &page);
-    return page.result;
+    return lapse_is_ok(page.result) && call->scan.with_remaining ? core_remaining_add(call, barrier) : page.result;
 }
 
 static bool find_barrier(const struct core_call *call, struct barrier *barrier)

@@ -42,5 +42,7 @@
 /* Maximum number of open break-glass reviews of one requester, so that one requester cannot exhaust LIMIT_REVIEWS and
  * block break-glass for other users. */
 #define LIMIT_REVIEWS_PER_REQUESTER 64u
+/* Maximum number of grants that a query for the access that remains after a revocation or lock examines. */
+#define LIMIT_REMAINING_SCAN 10000u
 
 #endif

@@ -106,12 +106,11 @@ static int cmd_barrier(struct cli *cli)
 
 struct following {
     struct cli *cli;
-    const char *request_id;
+    struct outcome *outcome;
     bool shows;   /* Print each step on standard error. */
     bool matches; /* A filter selects the grants, and may match none. */
-    bool nothing; /* The filter matched no grant. */
-    bool defers;  /* If true, a final progress message that has exposures is printed only after outcome_await. */
-    struct lapse_revoke_progress deferred;
+    /* A copy of the last message. It is printed after the stream has ended, because that requires further calls. */
+    struct lapse_revoke_progress last;
 };
 
 static void show_step(const struct lapse_revoke_progress *progress)
@@ -136,50 +135,78 @@ static void show_step(const struct lapse_revoke_progress *progress)
     }
 }
 
-static void print_progress(struct following *following, const struct lapse_revoke_progress *progress)
+static bool has_matched_nothing(const struct following *following, const struct lapse_barrier *barrier)
 {
-    const struct lapse_barrier *barrier = &progress->barrier;
-    following->nothing = following->matches && barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->grants == 0;
-    if (cli_output(following->cli) == CLI_JSON && (progress->last || following->shows))
-        output_json_response(following->cli->out, &schema_revoke_progress, progress, following->request_id);
-    else if (following->shows && !progress->last)
-        show_step(progress);
-    if (cli_output(following->cli) == CLI_TABLE && progress->last && !following->nothing) {
-        output_barrier(following->cli->out, &progress->barrier);
+    return following->matches && barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->grants == 0;
+}
+
+static void print_last_progress(const struct following *following, const struct lapse_revoke_progress *progress)
+{
+    struct cli *cli = following->cli;
+    if (cli_output(cli) == CLI_JSON)
+        outcome_print_json(following->outcome, &schema_revoke_progress, progress, &progress->barrier);
+    if (cli_output(cli) == CLI_TABLE && !has_matched_nothing(following, &progress->barrier)) {
+        output_barrier(cli->out, &progress->barrier);
         if (progress->n_receipts > 0) {
-            fputc('\n', following->cli->out);
-            print_receipts(following->cli->out, progress->receipts, progress->n_receipts, progress->time_ms);
+            fputc('\n', cli->out);
+            print_receipts(cli->out, progress->receipts, progress->n_receipts, progress->time_ms);
         }
     }
-    fflush(following->cli->out);
+    fflush(cli->out);
 }
 
 static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
 {
     struct following *following = arg;
-    if (!following->defers || !progress->last || !output_has_exposures(&progress->barrier)) {
-        print_progress(following, progress);
-        return;
+    struct cli *cli = following->cli;
+    if (progress->last) {
+        codec_release(&schema_revoke_progress, &following->last);
+        codec_copy(&schema_revoke_progress, progress, &following->last);
+    } else if (following->shows && cli_output(cli) == CLI_JSON) {
+        output_json_response(cli->out, &schema_revoke_progress, progress, following->outcome->request_id);
+        fflush(cli->out);
+    } else if (following->shows) {
+        show_step(progress);
     }
-    following->deferred = *progress;
-    following->deferred.barrier.grant_id = "";
-    following->deferred.n_receipts = 0;
 }
 
-static int finish_deferred(struct following *following, struct outcome *outcome)
+/* Waits for the exposures of a revocation. `progress` then borrows the barrier and the receipts from `outcome`. */
+static void await_exposures(struct outcome *outcome, struct lapse_revoke_progress *progress)
 {
-    struct lapse_revoke_progress *progress = &following->deferred;
     const struct lapse_barrier_view *view = &outcome->view;
     outcome_await(outcome, &progress->barrier);
-    if (view->barrier.id != 0)
-        progress->barrier = view->barrier;
     /* The barrier's view lists the receipts that are not ENFORCED before the ENFORCED ones. */
     progress->receipts = view->receipts;
+    progress->n_receipts = 0;
     while (progress->n_receipts < view->n_receipts &&
            view->receipts[progress->n_receipts].level != LAPSE_RECEIPT_ENFORCED)
         progress->n_receipts++;
-    print_progress(following, progress);
-    return outcome_finish(outcome, &progress->barrier);
+}
+
+/* Prints the result of a stream that has ended, with its error in `outcome->failure`. Returns an exit code. */
+static int finish_following(const struct following *following, const struct lapse_follow_args *args)
+{
+    struct outcome *outcome = following->outcome;
+    struct lapse_revoke_progress progress = following->last;
+    const bool has_exposures = outcome->is_required && output_has_exposures(&progress.barrier);
+    const bool has_failed = outcome->failure.code != LAPSE_OK && !has_exposures;
+    outcome->lists_remaining = !has_failed;
+    if (has_exposures)
+        await_exposures(outcome, &progress);
+    if (progress.last)
+        print_last_progress(following, &progress);
+    const int code = has_failed ? cli_fail(&outcome->failure) : outcome_finish(outcome, &progress.barrier);
+    if (code != CLI_OK)
+        return code;
+    if (has_matched_nothing(following, &progress.barrier)) {
+        /* The filter may have a mistyped name. */
+        fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
+        known_name_warn_filter(following->cli, &args->bulk_revoke.filter);
+        return CLI_NO_MATCH;
+    }
+    if (cli_output(following->cli) == CLI_ID && args->revoke.grant_id != NULL)
+        fprintf(following->cli->out, "%s\n", args->revoke.grant_id);
+    return CLI_OK;
 }
 
 static int revoke_and_follow(struct cli *cli, struct lapse_follow_args *args)
@@ -190,28 +217,14 @@ static int revoke_and_follow(struct cli *cli, struct lapse_follow_args *args)
     if (code != CLI_OK)
         return code;
     outcome.grant_id = args->revoke.grant_id;
-    struct following following = {.cli = cli,
-                                  .request_id = outcome.request_id,
-                                  .shows = cli_given(cli, "progress"),
-                                  .matches = matches,
-                                  .defers = outcome.is_required};
+    struct following following = {
+        .cli = cli, .outcome = &outcome, .shows = cli_given(cli, "progress"), .matches = matches};
     struct lapse_error error;
-    lapse_result result = lapse_revoke_and_follow(cli->client, args, cli->timeout_ms, on_progress, &following, &error);
-    if (!lapse_is_ok(result) && !following.deferred.last)
-        return cli_fail(&error);
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(lapse_revoke_and_follow(cli->client, args, cli->timeout_ms, on_progress, &following, &error)))
         outcome.failure = error;
-    if (following.deferred.last && (code = finish_deferred(&following, &outcome)) != CLI_OK)
-        return code;
-    if (following.nothing) {
-        /* The filter may have a mistyped name. */
-        fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
-        known_name_warn_filter(cli, &args->bulk_revoke.filter);
-        return CLI_NO_MATCH;
-    }
-    if (cli_output(cli) == CLI_ID && args->revoke.grant_id != NULL)
-        fprintf(cli->out, "%s\n", args->revoke.grant_id);
-    return CLI_OK;
+    code = finish_following(&following, args);
+    codec_release(&schema_revoke_progress, &following.last);
+    return code;
 }
 
 static int cmd_revoke(struct cli *cli)
@@ -249,6 +262,7 @@ static int cmd_revoke(struct cli *cli)
     if (code != CLI_OK)
         return code;
     outcome.grant_id = args.grant_id;
+    outcome.lists_remaining = true;
     lapse_result result;
     do
         result = lapse_revoke(cli->client, &args, cli->timeout_ms, &done, &error);
@@ -257,7 +271,10 @@ static int cmd_revoke(struct cli *cli)
         return cli_fail(&error);
     outcome_await(&outcome, &done.barrier);
     done.replayed = done.replayed && outcome.failure.code == LAPSE_OK;
-    output_mutation(cli, &done, outcome.request_id);
+    if (cli_output(cli) == CLI_JSON)
+        outcome_print_json(&outcome, &schema_mutation, &done, &done.barrier);
+    else
+        output_mutation(cli, &done, outcome.request_id);
     if (cli_output(cli) == CLI_TABLE && (done.barrier.points > 0 || output_has_exposures(&done.barrier)))
         output_barrier(cli->out, &done.barrier);
     const bool may_have_calls = !outcome_is_check_only(&outcome);

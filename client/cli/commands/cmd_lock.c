@@ -54,6 +54,7 @@ static int cmd_lock(struct cli *cli)
     while (outcome_retries(&outcome, result, &error, &args.wait));
     if (!lapse_is_ok(result))
         return cli_fail(&error);
+    outcome.lists_remaining = kind != LAPSE_LOCK_POINT;
     const bool is_unverified = kind == LAPSE_LOCK_POINT && outcome.is_required && done.barrier.id == 0;
     code = outcome_report_change(&outcome, target, "is locked", &done);
     return is_unverified ? fail_unverified(cli) : code;

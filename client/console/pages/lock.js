@@ -29,7 +29,7 @@ const KINDS = {
     label: 'Resource',
     example: 'db/prod/*',
     of: resource => ({ filter: { resource } }),
-    effect: 'All access to this resource is denied.',
+    effect: 'All access to this resource is denied. To lock the resources below it, end the name with /*.',
   },
   LOCK_POINT: {
     name: 'An enforcement point',

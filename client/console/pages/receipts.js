@@ -5,14 +5,17 @@
 
 import { html, useEffect, useState } from './preact.js';
 import { call, outage } from './api.js';
+import { useQuery } from './data.js';
 import { ExposureList } from './exposures.js';
 import { useValue } from './observable.js';
-import { count, shown } from './text.js';
+import { link } from './route.js';
+import { count, person, shown } from './text.js';
 import { pause } from './time.js';
 import { Badge, Failure, Icon, Loading } from './ui.js';
 
 const AGAIN_MS = 120;
 const EXPOSED_AGAIN_MS = 1000; // Polling interval for a barrier that is complete but has not succeeded.
+const REMAINING_AGAIN_MS = 5000;
 const FEW = 12; // If there are at most this many points, they are sorted by name, so that they keep their positions.
 
 /** [label, label in the summary, counter in the barrier]. Only the first level confirms that the point has terminated its sessions. */
@@ -57,12 +60,27 @@ function tally(barrier) {
   return [`${barrier.enforced ?? 0} of ${count(barrier.points, 'enforcement point')} confirmed`, ...others].join(', ');
 }
 
+/**
+ * Returns the access that remains close to a revocation (lapse.v1.RemainingAccess), or undefined while it is loading.
+ * A failed query yields an incomplete list. The query is separate from the polling, so it does not delay the receipts.
+ */
+function useRemaining(query, barrier) {
+  const { response, error } = useQuery(
+    (barrier?.done || barrier?.untracked) && 'Enforcement/GetBarrier',
+    { ...query, with_remaining: true },
+    { eachMs: REMAINING_AGAIN_MS },
+  );
+  if (error) return { incomplete_reason: 'the query for it failed' };
+  return response && (response.remaining ?? { incomplete_reason: "the node's version cannot list it" });
+}
+
 /** `query` is {barrier: ID}, or {grant_id} for the newest revocation of a grant. */
 export function Receipts({ query }) {
   const { response, error } = useBarrier(query);
+  const remaining = useRemaining(query, response?.barrier);
   if (!response) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   const { barrier = { untracked: true }, receipts = [], omitted, exposures = [] } = response;
-  const [title, detail] = describeOutcome(barrier, receipts),
+  const [title, detail] = describeOutcome(barrier, receipts, remaining),
     unlisted = (barrier.exposures ?? 0) - exposures.length;
   if (receipts.length <= FEW) receipts.sort((a, b) => (a.point < b.point ? -1 : 1));
   return html`
@@ -82,16 +100,38 @@ export function Receipts({ query }) {
       <${Failure} error=${error} />
     </div>
     <${ExposureList} exposures=${exposures} />
-    ${unlisted > 0 && html`<p class="soft">and ${count(unlisted, 'more exposure')}</p>`}`;
+    ${unlisted > 0 && html`<p class="soft">and ${count(unlisted, 'more exposure')}</p>`}
+    ${remaining && !isNothingLeft(remaining) && html`<${Remaining} ...${remaining} />`}`;
 }
 
+const isNothingLeft = remaining => remaining?.complete && !remaining.grants?.length;
+
+const Remaining = ({ grants = [], complete, incomplete_reason: reason }) => html`
+  <section class="remaining" aria-label="Access that remains">
+    ${
+      grants.length > 0 &&
+      html`
+      <h3>${count(grants.length, 'grant')} still ${grants.length === 1 ? 'allows' : 'allow'} access</h3>
+      <p class="soft">To end this access, run each command with <code>--reason</code>.</p>
+      <ul>${grants.map(
+        grant => html`
+        <li key=${grant.grant_id}>
+          <span><b>${person(grant.subject)}</b> <a href=${link('revoke', grant.grant_id)}>${shown(grant.resource)}</a>
+            ${' '}<span class="soft">${shown(grant.actions)}</span></span>
+          <code>${shown(grant.command)}</code>
+        </li>`,
+      )}</ul>`
+    }
+    ${!complete && html`<p><b>Other access may remain:</b> ${shown(reason)}.</p>`}
+  </section>`;
+
 /** Returns [title, detail]. Only `outcome` decides whether the command has succeeded; the counts are for information. */
-function describeOutcome(barrier, receipts) {
+function describeOutcome(barrier, receipts, remaining) {
   const counts = barrier.points > 0 ? `${tally(barrier)}. ` : '';
   const exposures = barrier.exposures > 0 ? ` The command matches ${count(barrier.exposures, 'open exposure')}.` : '';
   switch (barrier.outcome) {
     case 'OUTCOME_ENFORCED':
-      return describeSuccess(barrier, receipts, counts);
+      return describeSuccess(barrier, receipts, counts, remaining);
     case 'OUTCOME_FAILED':
       return [
         'A session could not be terminated',
@@ -115,20 +155,26 @@ function describeOutcome(barrier, receipts) {
   }
 }
 
-function describeSuccess(barrier, receipts, counts) {
+/** The title claims that access has ended only if a complete search has found no remaining access. */
+function describeSuccess(barrier, receipts, counts, remaining) {
+  const hasEnded = isNothingLeft(remaining),
+    caveat = remaining?.grants?.length ? ', but access remains' : '';
   if (barrier.first_outcome !== barrier.outcome) {
     return [
-      'Access has ended, as verified or attested later',
+      `${hasEnded ? 'Access has ended' : 'Enforced'}, as verified or attested later${caveat}`,
       `${counts}The command did not succeed at first. Its exposures have been resolved since then.`,
     ];
   }
   if (!barrier.points)
     return [
-      'No enforcement point had to confirm',
-      'The cluster no longer allows this access. No enforcement point is in scope, and no exposure matches.',
+      `No enforcement point had to confirm${caveat}`,
+      'The command is in effect. No enforcement point is in scope, and no exposure matches.',
     ];
   const lastMs = Math.max(barrier.done_ms, ...receipts.map(receipt => receipt.time_ms ?? 0));
-  return [`Access has ended everywhere in ${milliseconds(lastMs - barrier.time_ms)}`, `${counts}No exposure matches.`];
+  return [
+    `${hasEnded ? 'Access has ended everywhere' : 'Enforced'} in ${milliseconds(lastMs - barrier.time_ms)}${caveat}`,
+    `${counts}No exposure matches.`,
+  ];
 }
 
 /** Formats the time until the lease of an unresponsive point expires, after which the point denies access. */

@@ -135,7 +135,7 @@ class Agents(Pages):
         dev.go(f"agents/{min(grants)}")
         dev.sees("mcp/db/echo")
         dev.press("Stop")
-        dev.sees("Access has ended everywhere", "gateway")
+        dev.sees("Enforced in", "gateway", "Other access may remain: you may not read")
         self.assertEqual(gateway.grants.keys(), {other})
         dev.press("Full timeline")
         eventually(
@@ -145,7 +145,7 @@ class Agents(Pages):
         )
         dev.go("agents")
         dev.press("Stop", beside="mailer")
-        dev.sees("Access has ended everywhere")
+        dev.sees("Enforced in")
         self.assertEqual(gateway.grants, {})
 
 
@@ -268,6 +268,20 @@ class Access(Pages):
         self.assertEqual((grant.state, grant.reason), (messages("grant").REVOKED, "has left"))
         operator.press("Cluster")
         operator.sees("median revocation latency in the last hour, until each point confirmed or its lease expired")
+
+    def test_a_revocation_shows_the_access_that_remains(self):
+        cluster = self.cluster_of(1, settings=LONG_LEASES)
+        self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
+        first, second = cluster.request_active(), cluster.request_active(resource="db/prod/*")
+        operator = self.visitor(cluster, "operator")
+        operator.go(f"revoke/{first.id}")
+        operator.types("Reason", "laptop stolen")
+        operator.press("Revoke now")
+        operator.sees("but access remains", "1 grant still allows access", "db/prod/*", f"lapse revoke {second.id}")
+        operator.sees_no_more("Access has ended")
+        self.nothing_serious(operator, "remaining")
+        cluster.said("operator", "revoke", second.id, "--reason", "laptop stolen")
+        operator.sees("Access has ended everywhere in")
 
     def test_operator_sees_the_affected_users_of_a_hold_and_confirms_it(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)

@@ -13,6 +13,7 @@
 #include "proto/model.h"
 #include "store/exposures.h"
 #include "store/points.h"
+#include "store/remaining_access.h"
 #include "tests/unit/store/governance/admin_roles_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -349,6 +350,12 @@ static bool visit_exposure(void *arg, const struct exposure *exposure, struct sl
     return false;
 }
 
+static bool visit_remaining(void *arg, const struct grant *grant, struct slice to_lock)
+{
+    (void)arg, (void)grant, (void)to_lock;
+    return false;
+}
+
 static void visit_name(void *arg, struct slice name)
 {
     (void)arg, (void)name;
@@ -480,6 +487,7 @@ static void query_points(struct run *run, uint64_t barrier_id)
     QUERY(store_barrier_next_waiting(store, barrier_id, &(uint32_t){0}, &instance));
     QUERY(store_barrier_receipts(store, barrier_id, visit_receipt, NULL));
     QUERY(store_barrier_exposures(store, barrier_id, visit_exposure, NULL));
+    QUERY(store_barrier_remaining(store, barrier_id, run->now_ms, visit_remaining, NULL));
     QUERY(store_point_change(store, 0, &instance));
     QUERY(store_session_get(store, fixture_random_id(1), &(struct session){0}));
     QUERY(store_session_list(store, &(struct session_cursor){0}, 10, visit_session, NULL));

@@ -1,0 +1,75 @@
+#include "client/cli/remaining.h"
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "client/cli/output.h"
+
+/* The list is only advice, so it must not hold up the command's result for long. */
+#define QUERY_TIMEOUT_MS 2000
+
+static json_t *describe_unknown(const char *reason)
+{
+    return json_pack("{s:[], s:b, s:s}", "grants", "complete", false, "incompleteReason", reason);
+}
+
+static json_t *describe_remaining(const struct lapse_remaining_access *remaining)
+{
+    if (!remaining->complete && *remaining->incomplete_reason == '\0')
+        return describe_unknown("the node's version cannot list it");
+    json_t *grants = json_array();
+    for (size_t i = 0; i < remaining->n_grants; i++) {
+        const struct lapse_remaining_grant *grant = &remaining->grants[i];
+        json_array_append_new(grants, json_pack("{s:s, s:s, s:s, s:s, s:s}", "grantId", grant->grant_id, "subject",
+                                                grant->subject, "resource", grant->resource, "actions", grant->actions,
+                                                "command", grant->command));
+    }
+    return json_pack("{s:o, s:b, s:s*}", "grants", grants, "complete", remaining->complete, "incompleteReason",
+                     remaining->complete ? NULL : remaining->incomplete_reason);
+}
+
+json_t *remaining_fetch(struct cli *cli, uint64_t barrier, const char *grant_id)
+{
+    const uint32_t timeout_ms = (uint32_t)min_i64(cli->timeout_ms, QUERY_TIMEOUT_MS);
+    struct lapse_get_barrier_args args = {.barrier = barrier, .with_remaining = true};
+    struct lapse_barrier_view view;
+    struct lapse_error error;
+    lapse_result result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, &error);
+    if (result.code == LAPSE_NOT_FOUND && grant_id != NULL) {
+        args = (struct lapse_get_barrier_args){.grant_id = grant_id, .with_remaining = true};
+        result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, &error);
+    }
+    if (!lapse_is_ok(result))
+        return describe_unknown("the query for it failed; check with `lapse list`");
+    json_t *remaining = describe_remaining(&view.remaining);
+    lapse_barrier_view_free(&view);
+    return remaining;
+}
+
+static const char *get_string(const json_t *object, const char *key)
+{
+    const char *string = json_string_value(json_object_get(object, key));
+    return string != NULL ? string : "";
+}
+
+void remaining_print(FILE *out, const json_t *remaining)
+{
+    static const char *const titles[] = {"GRANT", "SUBJECT", "RESOURCE", "ACTIONS", "COMMAND"};
+    const json_t *grants = json_object_get(remaining, "grants"), *grant;
+    size_t i;
+    if (json_array_size(grants) > 0) {
+        struct output_table *table = output_table_new(ARRAY_LEN(titles), titles);
+        json_array_foreach (grants, i, grant)
+            output_table_strings(table, get_string(grant, "grantId"), get_string(grant, "subject"),
+                                 get_string(grant, "resource"), get_string(grant, "actions"),
+                                 get_string(grant, "command"), NULL);
+        fputs("\nThese grants still allow access. To end it, run each command with --reason:\n", out);
+        (void)output_table_print(table, out, "");
+        output_table_free(table);
+    }
+    if (!json_is_true(json_object_get(remaining, "complete"))) {
+        fputs("\nOther access may remain: ", out);
+        output_text(out, get_string(remaining, "incompleteReason"));
+        fputs(".\n", out);
+    }
+    fflush(out);
+}
