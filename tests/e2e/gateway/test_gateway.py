@@ -277,7 +277,7 @@ class SingleSignOn:
         dba.browser.find_element("css selector", "main a.danger").click()  # The menu has a link with the same text.
         dba.types("Reason", "the incident is resolved")
         dba.press("Revoke now")
-        dba.sees("Access has ended everywhere")
+        dba.sees(self.gateway.name, "confirmed", "No exposure matches")
         dev.browser.refresh()
         dev.sees("Access denied", "no active grant")
 
