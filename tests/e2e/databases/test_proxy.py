@@ -116,7 +116,7 @@ class ProxyCase(unittest.TestCase):
         cls.cluster = cls.enterClassContext(Cluster())
         cls.server = cls.enterClassContext(cls.make_server())
         cls.server.sql(SCHEMA)
-        cls.proxy = Proxy(cls).start()
+        cls.proxy = Proxy(cls, point=f"state-directory = {cls.cluster.dir}/proxy.state").start()
         cls.addClassCleanup(cls.stop_proxy)
         eventually("the proxy is checking access", lambda: "no access" in cls.proxy.psql("read", "select 1").stderr)
 

@@ -20,6 +20,7 @@ from harness import Cluster, eventually, load_tests, run  # noqa: E402, F401
 from postgres import TRUST, Postgres, Session, Standby, private_directory, unprivileged  # noqa: E402
 
 SLOW = "update orders set state = 'gone' || pg_sleep(10)"
+ENDLESS = "select pg_sleep(600)"
 SCAN_COMPLETE = "finished checking for access left by earlier processes"
 UNSHARE = ("unshare", "--uts", *(() if os.getuid() == 0 else ("--map-root-user",)))
 make_primary = functools.partial(
@@ -41,11 +42,11 @@ class RecoveryTest(ProxyCase):
     def start_standby(self):
         return self.enterContext(Standby(self.server))
 
-    def start_proxy(self, name, host=None, **settings):
+    def start_proxy(self, name, host=None, has_state=True, **settings):
         """With `host`, the proxy has that host name, as in a container. Sessions survive the expiry of a lease, which
         can happen on a busy machine."""
-        point = f"state-directory = {self.cluster.dir}/{name}.state\nterminate-when-stale = no"
-        proxy = Proxy(self, name, point=point, **settings)
+        state = f"state-directory = {self.cluster.dir}/{name}.state" if has_state else ""
+        proxy = Proxy(self, name, point=f"{state}\nterminate-when-stale = no", **settings)
         if host:
             rename = (*UNSHARE, "sh", "-c", f'hostname {host} && exec "$@"', "sh")
             proxy.args = (*rename, *proxy.args)
@@ -63,17 +64,36 @@ class RecoveryTest(ProxyCase):
         active = f"select from pg_stat_activity where pid = {session.pid} and query like '%pg_sleep%'"
         eventually("the statement is running", lambda: (server or self.server).sql(f"select exists ({active})") == "t")
 
-    def signal_all(self, proxy, sig):
-        """Sends the signal to the proxy and its watchdog, which gets no time to react."""
+    def watchdog_of(self, proxy):
         pid = proxy.process.pid
-        watchdog = int(pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text())
-        os.kill(watchdog, signal.SIGSTOP)
-        for each in pid, watchdog:
-            os.kill(each, sig)
+        return int(pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text())
 
     def crash(self, proxy):
-        self.signal_all(proxy, signal.SIGKILL)
+        """Kills the proxy and its watchdog, which gets no time to react."""
+        watchdog = self.watchdog_of(proxy)
+        os.kill(watchdog, signal.SIGSTOP)
         proxy.stop(signal.SIGKILL)
+        os.kill(watchdog, signal.SIGKILL)
+
+    def crash_with_orphan(self, proxy):
+        """Returns a revoked grant whose statement is still running."""
+        grant = self.grant("write")
+        self.run_statement(self.connect(proxy, "write"), ENDLESS)
+        self.crash(proxy)
+        self.revoked(grant)
+        return grant
+
+    def assert_scan_is_no_evidence(self, crashed, start, grant):
+        """Starts the successor of `crashed`, and asserts that its scan leaves the grant's exposure open."""
+        logged, proxy = len(crashed.log()), start()
+        eventually("the proxy has scanned its server", lambda: SCAN_COMPLETE in proxy.log()[logged:])
+        self.assertTrue(self.revoked(self.grant("read"))[0])  # The receipt follows the scan's report.
+        self.assertFalse(self.is_enforced(grant))
+        self.assertNotEqual(self.server.backends("orders_write"), [])
+        return proxy
+
+    def terminate_backends(self, role):
+        self.server.sql(f"select pg_terminate_backend(pid, 60000) from pg_stat_activity where usename = '{role}'")
 
     def link_socket(self, server):
         """Returns an address that leads to `server` until the next call."""
@@ -129,6 +149,45 @@ class RecoveryTest(ProxyCase):
         self.wait_enforced(grant)
         self.assertEqual(self.server.backends("orders_write"), [])
 
+    def test_G11_a_scan_spares_the_sessions_of_a_sibling_whose_watchdog_is_disconnected(self):
+        sibling = self.start_proxy("disconnected")
+        self.grant("read")
+        session, watchdog = self.connect(sibling, "read"), self.watchdog_of(sibling)
+        os.kill(watchdog, signal.SIGSTOP)
+        try:
+            self.terminate_backends("lapse_proxy")
+            other = self.start_proxy("scanning")
+            eventually("the scan waits", lambda: re.search(rf"running or starting: .*\b{session.pid}\b", other.log()))
+            self.assertEqual(session.ask("select count(*) from orders"), "100")
+            self.assertNotIn(SCAN_COMPLETE, other.log())
+        finally:
+            os.kill(watchdog, signal.SIGCONT)
+        eventually("the scan has accepted the claim", lambda: SCAN_COMPLETE in other.log())
+        self.assertEqual(session.ask("select count(*) from orders"), "100")
+
+    def test_G11_a_closing_session_spares_the_prepared_transaction_of_a_sibling(self):
+        first, sibling = self.start_proxy("closing"), self.start_proxy("preparing")
+        self.grant("write")
+        closing, preparing = self.connect(first, "write"), self.connect(sibling, "write")
+        preparing.ask("begin; update orders set state = 'prepared'; prepare transaction 'one'")
+        logged = len(first.log())
+        closing.process.stdin.close()
+        handled = "'one' of orders_write|session ended"
+        eventually("the session is closed", lambda: re.search(handled, first.log()[logged:]))
+        self.assertEqual(preparing.ask("commit prepared 'one'"), "")
+
+    def test_G5_a_scan_rolls_back_an_orphaned_prepared_transaction_while_a_sibling_is_connected(self):
+        first, sibling = self.start_proxy("crashing"), self.start_proxy("remaining")
+        self.grant("read")
+        grant, bystander = self.grant("write"), self.connect(sibling, "read")
+        self.connect(first, "write").ask("begin; update orders set state = 'prepared'; prepare transaction 'one'")
+        self.crash(first)
+        first.start()
+        self.revoked(grant)
+        self.wait_enforced(grant)
+        self.assertEqual(self.server.sql("select gid from pg_prepared_xacts"), "")
+        self.assertEqual(bystander.ask("select count(*) from orders where state = 'new'"), "100")
+
     # --- starting backends
 
     def test_G5_a_scan_waits_for_a_backend_that_is_still_starting(self):
@@ -162,36 +221,81 @@ class RecoveryTest(ProxyCase):
     def test_G5_a_container_with_a_new_host_name_resolves_exposures_only_at_the_same_server(self):
         standby = self.start_standby()
         start = functools.partial(self.start_proxy, "container", server=self.link_socket(self.server))
-
-        def crash_with_orphan(proxy):
-            grant = self.grant("write")
-            eventually("the proxy has scanned the server", lambda: SCAN_COMPLETE in proxy.log())
-            self.run_statement(self.connect(proxy, "write"))
-            self.crash(proxy)
-            self.revoked(grant)
-            return grant
-
+        self.server.stop()  # The first container starts before the server, as it may with Compose.
         proxy = start(host="first")
+        eventually("the proxy is listening", lambda: "listening for clients" in proxy.log())
+        self.server.start()
+        eventually("the proxy has scanned the server", lambda: SCAN_COMPLETE in proxy.log())
         for host, restarts_server in ("second", False), ("third", True):
-            grant = crash_with_orphan(proxy)
+            grant = self.crash_with_orphan(proxy)
             if restarts_server:
                 self.server.stop()
-                self.server.start()
             proxy = start(host=host)
+            if restarts_server:
+                self.server.start()
             self.wait_enforced(grant)
             self.assertEqual(self.server.backends("orders_write"), [])
 
-        grant = crash_with_orphan(proxy)
+        grant = self.crash_with_orphan(proxy)
         self.link_socket(standby)
-        scans = proxy.log().count(SCAN_COMPLETE)
-        proxy = start(host="fourth")
-        eventually("the proxy has scanned the standby", lambda: proxy.log().count(SCAN_COMPLETE) > scans)
-        self.assertTrue(self.revoked(self.grant("read"))[0])
-        self.assertFalse(self.is_enforced(grant))
-        self.assertNotEqual(self.server.backends("orders_write"), [])
+        self.assert_scan_is_no_evidence(proxy, lambda: start(host="fourth"), grant)
         attest = ("operator", "exposures", "resolve", "--reason", "deleted", self.cluster.exposures("container")[0].id)
         self.assertIn("outlive a container", self.cluster.lapse(*attest, "--container-gone", code=5).stderr)
         self.cluster.lapse(*attest, "--include-active")
+
+    # --- addresses that move
+
+    def test_G5_a_scan_of_another_server_at_the_same_address_is_no_evidence(self):
+        """The servers differ only in their timeline, and the proxies have no state directory."""
+        other = self.start_standby()
+        other.promote()
+        other.stop()
+        other.port = self.server.port
+        other.configure({"port": other.port, "listen_addresses": ""})
+        other.start()
+        start = functools.partial(self.start_proxy, "address", has_state=False, server=self.link_socket(self.server))
+        proxy = start()
+        grant = self.crash_with_orphan(proxy)
+        self.link_socket(other)
+        self.assert_scan_is_no_evidence(proxy, start, grant).stop(signal.SIGINT)
+        self.link_socket(self.server)
+        self.terminate_backends("orders_write")
+        start()
+        self.wait_enforced(grant)
+
+    def test_G5_a_running_sibling_does_not_count_the_server_to_which_the_address_has_moved(self):
+        standby, address = self.start_standby(), self.link_socket(self.server)
+        first, sibling = (self.start_proxy(name, server=address) for name in ("leaving", "staying"))
+        grant = self.grant("write")
+        self.run_statement(self.connect(first, "write"), ENDLESS)
+        eventually("the sibling has scanned the primary", lambda: SCAN_COMPLETE in sibling.log())
+        self.link_socket(standby)
+        logged = len(sibling.log())
+        self.crash(first)
+        self.revoked(grant)
+        scanned = f"{SCAN_COMPLETE}|now leads to another server"
+        eventually("the sibling has scanned the standby", lambda: re.search(scanned, sibling.log()[logged:]))
+        self.assertTrue(self.revoked(self.grant("read"))[0])
+        self.assertFalse(self.is_enforced(grant))
+        self.terminate_backends("orders_write")
+        self.cluster.lapse(
+            "operator", "exposures", "resolve", "--point", "leaving", "--include-active", "--reason", "terminated"
+        )
+
+    def test_G5_a_running_copy_of_the_primary_is_not_its_restart(self):
+        """Both servers are primaries with the same system identifier and timeline."""
+        copy = self.enterContext(make_primary())
+        copy.sql(SCHEMA)
+        proxy, grant = self.start_proxy("copy", server=self.link_socket(self.server)), self.grant("write")
+        session = self.connect(proxy, "write")
+        self.run_statement(session, ENDLESS)
+        self.link_socket(copy)
+        self.terminate_backends("lapse_proxy")
+        eventually("the proxy uses the copy", lambda: proxy.psql("write", "select 1").returncode == 0)
+        self.assertFalse(self.revoked(grant)[0])
+        self.assertEqual(self.server.backends("orders_write"), [session.pid])
+        self.link_socket(self.server)
+        self.wait_enforced(grant)
 
     # --- restarts and switchovers
 
@@ -200,7 +304,7 @@ class RecoveryTest(ProxyCase):
         standby = self.start_standby()
         proxy = self.start_proxy("standby", server=f"localhost:{standby.port}", ca_file=self.cluster.pki.dir / "ca.pem")
         grant = self.grant()
-        self.run_statement(self.connect(proxy, "read"), "select pg_sleep(600)", standby)
+        self.run_statement(self.connect(proxy, "read"), ENDLESS, standby)
         standby.stop()
         standby.start()
         self.revoked(grant)
@@ -213,7 +317,7 @@ class RecoveryTest(ProxyCase):
         session = self.connect(proxy, "write")
         self.run_statement(session)
         self.link_socket(standby)
-        self.server.sql("select pg_terminate_backend(pid, 60000) from pg_stat_activity where usename = 'lapse_proxy'")
+        self.terminate_backends("lapse_proxy")
         standby.start()
         eventually("the proxy uses the standby", lambda: proxy.psql("write", "select 1").returncode == 0)
         self.assertFalse(self.revoked(grant)[0])

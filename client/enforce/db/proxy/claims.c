@@ -6,6 +6,14 @@
 
 #include "base/check.h"
 #include "base/random.h"
+#include "client/enforce/db/proxy/watchdog.h"
+
+/* A query for the connected watchdogs of all proxies on this database. $1 is an array of the roles of sessions, which
+ * could forge the name. */
+#define CLAIMS_WATCHDOGS                                                                                               \
+    "select pid, application_name from pg_stat_activity where datname = current_database()"                            \
+    " and starts_with(application_name, '" WATCHDOG_APPLICATION "') and usename <> all($1::text[])"                    \
+    " and (usename = current_user or pg_has_role(usesysid, 'pg_signal_backend', 'member'))"
 
 /* pg_locks shows the second half of a key as objid. objsubid is 2 for a pair of keys, and 1 for a single key. The locks
  * are read once, so that a counter and its claims belong to the same publication. */

@@ -15,19 +15,11 @@
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_CLAIMS_H
 
 #include "client/enforce/db/proxy/pg_servers.h"
-#include "client/enforce/db/proxy/watchdog.h"
 
 /* Minimum interval between two publications. */
 #define CLAIMS_INTERVAL_MS 300
 /* Size of the counters of all watchdogs on one database, which suffices for about 700 proxies. */
 #define CLAIMS_COUNTERS_SIZE (16 * 1024)
-
-/* A query for the connected watchdogs of all proxies on this database. $1 is an array of the roles of sessions, which
- * could forge the name. */
-#define CLAIMS_WATCHDOGS                                                                                               \
-    "select pid, application_name from pg_stat_activity where datname = current_database()"                            \
-    " and starts_with(application_name, '" WATCHDOG_APPLICATION "') and usename <> all($1::text[])"                    \
-    " and (usename = current_user or pg_has_role(usesysid, 'pg_signal_backend', 'member'))"
 
 /* Replaces the claims of the watchdog's connection with `pids`, a comma-separated list. A failure only delays scans. */
 void claims_publish(struct pg_server *pg_server, const char *pids);

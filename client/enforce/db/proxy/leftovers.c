@@ -67,16 +67,24 @@ bool leftovers_roll_back(const struct proxy_database *database, struct pg_server
     static const char left[] = "select r.rolname from pg_prepared_xacts p join pg_roles r on r.rolname = p.owner"
                                " where r.oid = $1::oid and p.prepared >= to_timestamp($2::float8)"
                                " and p.database = current_database() limit 1";
-    char role[LIMIT_DATABASE_NAME + 1], number[16];
+    /* The server does not record which session prepared a transaction. Any backend of the role may still commit it,
+     * including those of other proxies. */
+    static const char find_idle_time[] =
+        "select extract(epoch from statement_timestamp()) where not exists (select from pg_stat_activity"
+        " where usesysid = $1::oid and datname = current_database() and pid <> all($2::int[]))";
+    char role[LIMIT_DATABASE_NAME + 1], number[16], idle_at[32];
+    const char *const others[] = {number, transactions->harmless_pids};
     const char *const whose[] = {number, transactions->since};
     (void)snprintf(number, sizeof number, "%u", transactions->role);
     if (!pg_server_query(pg_server, left, whose, 2, role, sizeof role, error))
         return false;
     if (role[0] == '\0')
         return !is_left_as_another(pg_server, whose, error);
-    if (transactions->may_be_others)
-        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another session that has prepared transactions is open");
-    else if (leftovers_roll_back_role(database, pg_server, role, transactions->since, "infinity", error))
+    if (!pg_server_query(pg_server, find_idle_time, others, 2, idle_at, sizeof idle_at, error))
+        return false;
+    if (idle_at[0] == '\0')
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another session that may have prepared it is open");
+    else if (leftovers_roll_back_role(database, pg_server, role, transactions->since, idle_at, error))
         return !is_left_as_another(pg_server, whose, error);
     name_transactions(pg_server, role, error);
     return false;

@@ -5,8 +5,8 @@
 #include "client/limits.h"
 #include "client/enforce/db/proxy/pg_servers.h"
 
-/* Rolls back the transactions that `role` prepared between two times, in seconds by the server's clock. `until` may be
- * "infinity". Returns false, and sets `error`, if some are left. */
+/* Rolls back the transactions that `role` prepared between two times, in seconds by the server's clock. Returns
+ * false, and sets `error`, if some are left. */
 bool leftovers_roll_back_role(const struct proxy_database *database, const struct pg_server *pg_server,
                               const char *role, const char *since, const char *until, struct lapse_error *error);
 
@@ -14,7 +14,8 @@ bool leftovers_roll_back_role(const struct proxy_database *database, const struc
 struct left_transactions {
     unsigned role;     /* The OID of the session's role. */
     const char *since; /* The start of the session, in seconds by the server's clock. */
-    bool may_be_others;
+    /* The PIDs of this proxy's sessions that cannot own a transaction that is still in use, as an array. */
+    const char *harmless_pids;
 };
 /* Rolls the transactions back. Returns false, and names them in `error`, if some are left. */
 bool leftovers_roll_back(const struct proxy_database *database, struct pg_server *pg_server,

@@ -217,17 +217,17 @@ bool pg_server_was_standby(const struct pg_server *pg_server)
 }
 
 /* Returns true if `fresh` is the same server after a restart, which has rolled back its transactions and closed all
- * sessions. A timeline has only one primary. A standby, or a server that has changed its role, must have started after
- * `old` last responded. It must also have the same data directory, or the same address among several configured
- * servers. A single configured address proves nothing, because a failover may move it. */
+ * sessions. It must have started after `old` last responded. It must also be the primary of the same timeline, or
+ * have the same data directory, or the same address among several configured servers. A single configured address
+ * proves nothing, because a failover may move it. */
 static bool has_restarted(struct pg_server *old, const struct pg_server *fresh)
 {
     const bool is_same_primary = strcmp(old->line, fresh->line) == 0 && !pg_server_was_standby(old);
     const bool is_same_directory = strcmp(old->statistics, fresh->statistics) == 0;
     const bool is_same_address =
         old->at[0] != '\0' && strcmp(old->at, fresh->at) == 0 && strcmp(old->endpoint, fresh->endpoint) == 0;
-    const bool is_successor = fresh->started_ms >= old->running_ms && (is_same_directory || is_same_address);
-    return pg_server_has_same_origin(old, fresh) && (is_same_primary || is_successor) && !is_alive(old);
+    return pg_server_has_same_origin(old, fresh) && fresh->started_ms >= old->running_ms &&
+           (is_same_primary || is_same_directory || is_same_address) && !is_alive(old);
 }
 
 static struct pg_server *find_slot(struct pg_servers *pg_servers, const struct pg_server *fresh)

@@ -16,6 +16,7 @@
 #include "client/enforce/db/proxy/scan.h"
 #include "client/enforce/db/proxy/session.h"
 #include "client/enforce/common/limits.h"
+#include "client/enforce/common/own_directory.h"
 #include "net/tls/tls_proxy_protocol.h"
 
 /* Time that the server has to terminate a session after a revocation, before the session becomes an exposure. */
@@ -91,9 +92,9 @@ static void step_scans(struct proxy *proxy)
         struct open_roles *open_roles = proxy->host.upstreams[i].open_roles;
         struct scan *scan = proxy->scans[i];
         open_roles_release(open_roles, scan_verified_us(scan));
-        if (scan_verified_us(scan) < requested_us || open_roles_need_scan(open_roles))
+        if (scan_locations_verified_us(scan) < requested_us || open_roles_need_scan(open_roles))
             scan_step(scan, &proxy->host, requested_us);
-        is_complete = is_complete && scan_verified_us(scan) >= requested_us;
+        is_complete = is_complete && scan_locations_verified_us(scan) >= requested_us;
     }
     if (!is_complete)
         return;
@@ -310,6 +311,11 @@ static lapse_result start_point(struct proxy *proxy, const struct proxy_config *
     uint32_t most_ms = config->point.lease_ms * 5 / 6;
     const char *scope[LIMIT_PROXY_DATABASES];
     struct server_locations locations = {0};
+    /* point_begin reports a failure to create the directory. */
+    if (config->point.state_directory[0] != '\0' && own_directory_create(config->point.state_directory))
+        proxy->host.backend_file = backend_file_open(config->point.state_directory);
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        proxy->scans[i] = scan_new(config, i, proxy->host.backend_file);
     for (uint32_t i = 0; i < config->n_databases; i++) {
         scope[i] = config->databases[i].resource;
         scan_add_locations(proxy->scans[i], &locations);
@@ -403,7 +409,6 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++) {
         upstreams[i].logins = worker_pool_new(LIMIT_PROXY_LOGINS, LIMIT_AGENT_WAITING);
         upstreams[i].open_roles = open_roles_new();
-        proxy->scans[i] = scan_new(config, i, application);
         if (config->databases[i].statements[0] != '\0')
             result = statement_log_open(config->databases[i].statements, &upstreams[i].log, error);
     }
@@ -421,6 +426,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         scan_free(proxy->scans[i]);
         open_roles_free(upstreams[i].open_roles);
     }
+    backend_file_close(proxy->host.backend_file);
     scanners_stop(proxy->scanners, config->n_databases);
     tls_identity_unref(proxy->identity);
     proxy_settings_unref(proxy->host.settings);

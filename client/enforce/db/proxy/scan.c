@@ -7,13 +7,19 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "client/enforce/common/local_server.h"
+#include "base/thread.h"
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 #include "client/enforce/db/proxy/claims.h"
 #include "client/enforce/db/proxy/leftovers.h"
+#include "client/enforce/db/proxy/location.h"
 
-/* Interval between the steps of a scan that has to wait. It allows each watchdog to publish twice, or to reconnect. */
+/* Interval between the steps of a scan that has to wait. It allows each watchdog to publish twice. */
 #define RETRY_MS 1000
+/* Interval between scans while an address leads to another server than that of its locations. */
+#define MOVED_RETRY_MS 10000
+/* Time for which a backend of unknown origin may remain unclaimed. It exceeds the time after which a proxy closes the
+ * sessions of a disconnected watchdog: the TCP timeout, one attempt to connect, and the watchdog's LOST_MS. */
+#define UNCLAIMED_GRACE_MS 30000
 /* Size of an array of process IDs. PostgreSQL has fewer than 2^18 backends, and Linux has IDs of at most 7 digits. */
 #define PIDS_SIZE (8u << 18)
 
@@ -23,13 +29,13 @@
 enum scan_phase { SCAN_LISTING, SCAN_TERMINATING, SCAN_ROLLING_BACK, SCAN_DONE };
 
 struct scanned_server {
-    char address[AGENT_PATH_SIZE];
-    bool is_local;          /* The address depends on the host. */
-    struct point_host host; /* The host in the locations, if `is_local`. */
+    struct proxy_location location;
+    bool has_moved; /* The backends were listed on another server than that of the location. */
     enum scan_phase phase;
     char identity[96]; /* The server on which the backends were listed. */
     char *pids;        /* The listed backends that are not accounted for yet, as an array. */
     char counters[CLAIMS_COUNTERS_SIZE];
+    int64_t counters_ms;    /* When the set of connected watchdogs last changed. */
     char cleared_at[32];    /* When `pids` became empty, in seconds by the server's clock. */
     bool accepts_passwords; /* One of the roles accepted passwords at the last check. */
 };
@@ -37,9 +43,10 @@ struct scanned_server {
 struct scan {
     const struct proxy_database *registered;
     uint32_t index;
-    const char *watchdog, *state_directory;
+    const struct backend_file *backend_file;
+    pthread_t identification;
     int64_t started_us; /* 0: no scan is running */
-    _Atomic(int64_t) verified_us;
+    _Atomic(int64_t) verified_us, locations_verified_us;
     struct worker_job job;
     _Atomic(bool) is_working; /* the worker owns `started_us` and the members below */
     struct proxy_database database;
@@ -61,54 +68,6 @@ static bool next_address(const struct proxy_database *database, const char **res
 
 /* ---- On the worker. Each function returns false if the step must be retried. It sets `error`, unless the wait is a
  * normal part of the scan. */
-
-static struct local_server describe_local_server(const struct scan *scan, const struct proxy_database *database,
-                                                 const char *address)
-{
-    struct local_server local = {scan->state_directory, database->name, address, LOCAL_SERVER_LOOPBACK};
-    if (proxy_database_is_local(database)) {
-        (void)snprintf(local.route, sizeof local.route, "%s", address + strlen("unix:"));
-        strrchr(local.route, '/')[1] = '\0';
-    }
-    return local;
-}
-
-static bool query_facts(PGconn *connection, struct local_server_facts *facts)
-{
-    static const char instance[] = "select concat_ws(' ', system_identifier, current_setting('port'), "
-                                   "pg_is_in_recovery()) from pg_control_system()";
-    struct lapse_error error;
-    return lapse_is_ok(server_query_value(connection, pg_server_identity, NULL, 0, facts->identity,
-                                          sizeof facts->identity, &error)) &&
-           lapse_is_ok(
-               server_query_value(connection, instance, NULL, 0, facts->instance, sizeof facts->instance, &error));
-}
-
-struct facts_query {
-    const struct proxy_database *database;
-    const char *address;
-};
-
-static bool connect_and_query_facts(const void *arg, struct local_server_facts *facts)
-{
-    const struct facts_query *query = arg;
-    const struct server_login login = {
-        .role = query->database->control, .application = "lapse proxy: scan", .at = query->address};
-    struct lapse_error error;
-    PGconn *connection = NULL;
-    const bool is_reachable =
-        lapse_is_ok(server_connect(query->database, &login, &connection, &error)) && query_facts(connection, facts);
-    PQfinish(connection);
-    return is_reachable;
-}
-
-static void record_local_server(const struct scan *scan, const struct scanned_server *server, PGconn *connection)
-{
-    const struct local_server local = describe_local_server(scan, &scan->database, server->address);
-    struct local_server_facts facts;
-    if (query_facts(connection, &facts))
-        local_server_record(&local, &server->host, &facts);
-}
 
 static bool is_empty(const char *pids)
 {
@@ -148,11 +107,11 @@ static bool list_backends(const struct scan *scan, struct scanned_server *server
 {
     free(server->pids);
     server->pids = NULL;
-    if (!find_backends(scan, server, pg_server, error) ||
+    if (!lapse_is_ok(proxy_location_verify(&server->location, pg_server->connection, &server->has_moved, error)) ||
+        !find_backends(scan, server, pg_server, error) ||
         !claims_read_counters(pg_server, scan->roles, "{}", server->counters, error))
         return false;
-    if (server->is_local)
-        record_local_server(scan, server, pg_server->connection);
+    server->counters_ms = clock_boot_ms();
     memcpy(server->identity, pg_server->identity, sizeof server->identity);
     server->phase = SCAN_TERMINATING;
     return is_empty(server->pids);
@@ -168,6 +127,7 @@ static bool drop_claimed(const struct scan *scan, struct scanned_server *server,
         return false;
     if (strcmp(counters, server->counters) != 0) {
         memcpy(server->counters, counters, sizeof counters);
+        server->counters_ms = clock_boot_ms();
         return false;
     }
     const size_t size = strlen(server->pids) + 1;
@@ -184,12 +144,25 @@ static bool drop_claimed(const struct scan *scan, struct scanned_server *server,
     return is_known;
 }
 
-/* Removes parallel workers from `pids`. They have no claims, and exit before their leader. Without pg_read_all_stats,
- * only their own role can recognize them. If that login fails, they are terminated like other backends. */
-static void drop_parallel_workers(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
-                                  const char *role)
+/* Returns the backends of earlier processes that may be among `pids`, as a string that the caller frees. */
+static char *list_earlier_backends(const struct scan *scan, const char *pids)
+{
+    char *ids = mem_calloc(strlen(pids), BACKEND_ID_SIZE), *end = ids;
+    for (; pids != NULL; pids = strchr(pids + 1, ','))
+        end += sprintf(end, "%s ", backend_file_find_earlier(scan->backend_file, atoi(pids + 1)));
+    return ids;
+}
+
+/* Terminates the role's backends that an earlier process has recorded. Also removes parallel workers from `pids`,
+ * because they have no claims and exit before their leader. Without pg_read_all_stats, only the role itself can
+ * recognize either kind. If its login fails, both are treated like other unclaimed backends. */
+static void inspect_as_role(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+                            const char *role)
 {
     static const char find[] = "select 1 from pg_stat_activity where pid = any($1::int[]) and usename = $2 limit 1";
+    static const char terminate[] =
+        "select count(pg_terminate_backend(pid)) from pg_stat_activity where usename = current_user and"
+        " to_hex(floor(extract(epoch from backend_start))::int8) || '.' || to_hex(pid) = any(string_to_array($1, ' '))";
     static const char subtract[] =
         "select array(select unnest($1::int[]) except select pid from pg_stat_activity where leader_pid <> pid)";
     const struct server_login login = {.role = role, .application = "lapse proxy: scan", .at = pg_server->at};
@@ -197,9 +170,13 @@ static void drop_parallel_workers(const struct scan *scan, struct scanned_server
     char found[2];
     struct lapse_error ignored;
     struct pg_server as_role = {.n = 0};
-    if (pg_server_query(pg_server, find, parameters, 2, found, sizeof found, &ignored) && found[0] != '\0' &&
-        lapse_is_ok(server_connect(&scan->database, &login, &as_role.connection, &ignored)))
-        (void)pg_server_query(&as_role, subtract, parameters, 1, server->pids, strlen(server->pids) + 1, &ignored);
+    if (!pg_server_query(pg_server, find, parameters, 2, found, sizeof found, &ignored) || found[0] == '\0' ||
+        !lapse_is_ok(server_connect(&scan->database, &login, &as_role.connection, &ignored)))
+        return;
+    char *earlier = list_earlier_backends(scan, server->pids);
+    (void)pg_server_query(&as_role, terminate, (const char *const[]){earlier}, 1, NULL, 0, &ignored);
+    (void)pg_server_query(&as_role, subtract, parameters, 1, server->pids, strlen(server->pids) + 1, &ignored);
+    free(earlier);
     PQfinish(as_role.connection);
 }
 
@@ -211,16 +188,16 @@ static bool terminate_backends(const struct scan *scan, struct scanned_server *s
         " where usename = any($1::text[]) and datname = current_database() and pid = any($2::int[])";
     if (!is_empty(server->pids) && !find_backends(scan, server, pg_server, error))
         return false;
-    if (!is_empty(server->pids) && !drop_claimed(scan, server, pg_server, error))
-        return false;
+    const bool are_unclaimed = is_empty(server->pids) || drop_claimed(scan, server, pg_server, error);
     for (uint32_t i = 0; i < scan->registered->n_roles && !is_empty(server->pids); i++)
-        drop_parallel_workers(scan, server, pg_server, scan->registered->roles[i].name);
-    if (is_empty(server->pids))
-        return true;
+        inspect_as_role(scan, server, pg_server, scan->registered->roles[i].name);
+    if (is_empty(server->pids) || !are_unclaimed)
+        return is_empty(server->pids);
     const char *const parameters[] = {scan->roles, server->pids};
-    if (pg_server_query(pg_server, sql, parameters, 2, NULL, 0, error))
-        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "backends that no proxy owns are still running or starting: %.200s",
-                         server->pids);
+    if (clock_boot_ms() < server->counters_ms + UNCLAIMED_GRACE_MS ||
+        pg_server_query(pg_server, sql, parameters, 2, NULL, 0, error))
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE,
+                         "backends that no proxy claims are still running or starting: %.200s", server->pids);
     return false;
 }
 
@@ -235,16 +212,15 @@ static bool roll_back_prepared(const struct scan *scan, const struct scanned_ser
         " and p.prepared <= to_timestamp($2::float8) limit 1";
     static const char find_idle_time[] =
         "select extract(epoch from statement_timestamp()) where $2::text = any($1::text[])"
-        " and not exists (" CLAIMS_WATCHDOGS " and application_name <> $3)"
         " and not exists (select from pg_stat_activity where usename = $2::text and datname = current_database())";
     char owner[LIMIT_DATABASE_NAME + 1], idle_at[32];
     const char *const listed[] = {scan->roles, server->cleared_at};
-    const char *const owned[] = {scan->roles, owner, scan->watchdog};
+    const char *const owned[] = {scan->roles, owner};
     if (!pg_server_query(pg_server, find, listed, 2, owner, sizeof owner, error))
         return false;
     if (owner[0] == '\0')
         return true;
-    if (pg_server_query(pg_server, find_idle_time, owned, 3, idle_at, sizeof idle_at, error) &&
+    if (pg_server_query(pg_server, find_idle_time, owned, 2, idle_at, sizeof idle_at, error) &&
         (idle_at[0] == '\0' || leftovers_roll_back_role(&scan->database, pg_server, owner, "0", idle_at, error)))
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another proxy may have left a prepared transaction of %s", owner);
     return false;
@@ -306,7 +282,8 @@ static bool visit_server(const struct scan *scan, struct scanned_server *server,
 {
     struct pg_server pg_server = {.n = 0};
     if (scan->n_servers > 1)
-        (void)snprintf(pg_server.at, sizeof pg_server.at, "%.*s", (int)sizeof pg_server.at - 1, server->address);
+        (void)snprintf(pg_server.at, sizeof pg_server.at, "%.*s", (int)sizeof pg_server.at - 1,
+                       server->location.address);
     const struct server_login login = {
         .role = scan->database.control, .application = "lapse proxy: scan", .at = pg_server.at};
     const bool has_advanced = lapse_is_ok(server_connect(&scan->database, &login, &pg_server.connection, error)) &&
@@ -319,59 +296,67 @@ static void run_step(struct worker_job *job)
 {
     struct scan *scan = CONTAINER_OF(job, struct scan, job);
     struct lapse_error error = {.message = ""};
-    bool is_done = true, has_failed = false;
+    bool is_done = true, has_failed = false, has_moved = false;
     for (struct scanned_server *server = scan->servers; server < scan->servers + scan->n_servers; server++) {
         has_failed |= server->phase != SCAN_DONE && !visit_server(scan, server, &error);
         is_done = is_done && server->phase == SCAN_DONE;
+        has_moved |= server->has_moved;
     }
-    const bool has_error = has_failed && error.message[0] != '\0';
+    if (is_done && has_moved)
+        (void)lapse_fail(&error, LAPSE_UNAVAILABLE,
+                         "an address now leads to another server than the one that this process has registered; "
+                         "restart the proxy");
+    const bool has_error = (has_failed || (is_done && has_moved)) && error.message[0] != '\0';
     if (has_error && strcmp(error.message, scan->logged.message) != 0)
         log_warn("the scan for sessions and transactions left by other proxies is incomplete; retrying",
                  LOG_STR("database", scan->database.name), LOG_STR("error", error.message));
     if (has_error || is_done)
         scan->logged = error;
+    scan->retry_us = has_failed ? clock_boot_us() + RETRY_MS * 1000 : 0;
     if (is_done) {
         scan->verified_us = scan->started_us;
+        if (has_moved)
+            scan->retry_us = clock_boot_us() + MOVED_RETRY_MS * 1000;
+        else
+            scan->locations_verified_us = scan->started_us;
         scan->started_us = 0;
     }
-    scan->retry_us = has_failed ? clock_boot_us() + RETRY_MS * 1000 : 0;
     scan->is_working = false;
+}
+
+/* Runs on a thread of its own, so that the timeouts of several databases do not add up. */
+static void *identify_servers(void *arg)
+{
+    struct scan *scan = arg;
+    for (uint32_t i = 0; i < scan->n_servers; i++)
+        proxy_location_identify(&scan->servers[i].location);
+    return NULL;
 }
 
 /* ---- On the loop */
 
-struct scan *scan_new(const struct proxy_config *config, uint32_t database, const char *watchdog)
+struct scan *scan_new(const struct proxy_config *config, uint32_t database, const struct backend_file *backend_file)
 {
     struct scan *scan = mem_calloc(1, sizeof *scan);
-    char address[AGENT_PATH_SIZE];
-    scan->registered = &config->databases[database];
+    struct proxy_location location = {.state_directory = config->point.state_directory,
+                                      .database = &config->databases[database]};
+    scan->registered = location.database;
     scan->index = database;
-    scan->watchdog = watchdog;
-    scan->state_directory = config->point.state_directory;
+    scan->backend_file = backend_file;
     scan->job.run = run_step;
-    for (const char *rest = scan->registered->server; next_address(scan->registered, &rest, address);) {
+    for (const char *rest = scan->registered->server; next_address(scan->registered, &rest, location.address);) {
         ARRAY_GROW(scan->servers, scan->n_servers, scan->capacity);
-        scan->servers[scan->n_servers] = (struct scanned_server){.phase = SCAN_LISTING};
-        memcpy(scan->servers[scan->n_servers++].address, address, sizeof address);
+        scan->servers[scan->n_servers++] = (struct scanned_server){.location = location};
     }
+    CHECK(thread_start(&scan->identification, identify_servers, scan) == 0);
     return scan;
 }
 
 void scan_add_locations(struct scan *scan, struct server_locations *locations)
 {
-    const struct proxy_database *database = scan->registered;
-    char name[2 * AGENT_PATH_SIZE];
-    for (struct scanned_server *server = scan->servers; server < scan->servers + scan->n_servers; server++) {
-        server->is_local = proxy_database_is_local(database) || server_host_is_local(server->address);
-        const struct local_server local = describe_local_server(scan, database, server->address);
-        if (server->is_local)
-            local_server_choose_host(&local, connect_and_query_facts, &(struct facts_query){database, server->address},
-                                     &server->host);
-        (void)snprintf(name, sizeof name, "postgresql:%s/%s", server->address, database->database);
-        for (uint32_t i = 0; i < database->n_roles; i++)
-            server_locations_add(locations, database->resource, name, server->is_local ? &server->host : NULL, "login",
-                                 database->roles[i].name);
-    }
+    CHECK(pthread_join(scan->identification, NULL) == 0);
+    for (uint32_t i = 0; i < scan->n_servers; i++)
+        proxy_location_add(&scan->servers[i].location, locations);
 }
 
 void scan_free(struct scan *scan)
@@ -413,4 +398,9 @@ void scan_step(struct scan *scan, const struct session_host *host, int64_t since
 int64_t scan_verified_us(const struct scan *scan)
 {
     return scan->verified_us;
+}
+
+int64_t scan_locations_verified_us(const struct scan *scan)
+{
+    return scan->locations_verified_us;
 }

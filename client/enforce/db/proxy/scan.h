@@ -1,12 +1,13 @@
 /* Scans the servers of one database for the work of other proxies (docs/concepts/revocations.md).
  *
  *   LISTING: record the roles' backends, and all backends that are still starting
- *     --> TERMINATING: drop those that a running proxy claims (claims.h), and terminate the rest
+ *     --> TERMINATING: drop those that a running proxy claims (claims.h), and wait until the rest have exited
  *     --> ROLLING_BACK: prepared transactions --> DONE
  *
- * The scan terminates nothing while a connected watchdog does not publish its claims, because its proxy is frozen, has
- * no lease or is of release 0.5.0. It then waits until the listed backends have exited. The scan is also incomplete
- * while a role accepts passwords (open_roles.h), or while one of the servers is unreachable.
+ * The scan terminates the backends of this proxy's earlier processes at once (backend_file.h). Any other unclaimed
+ * backend may belong to a proxy whose watchdog is reconnecting. The scan terminates it only after that proxy would have
+ * done so itself, and never while a connected watchdog does not publish its claims. The scan is also incomplete while a
+ * role accepts passwords (open_roles.h), or while one of the servers is unreachable.
  *
  * All functions run on the proxy's loop. The queries run on a login worker, so they never delay the watchdog. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_SCAN_H
@@ -17,10 +18,10 @@
 
 struct scan;
 
-/* Borrows `config`, which has the registered roles, and `watchdog`, the application_name of this proxy's watchdogs. */
-struct scan *scan_new(const struct proxy_config *config, uint32_t database, const char *watchdog);
-/* Adds the locations that the scan covers: each role on each server. Call it once, before the first step. It can block
- * for a few seconds (client/enforce/common/local_server.h). */
+/* Borrows `config`, which has the registered roles, and `backend_file`. Starts to identify the servers. */
+struct scan *scan_new(const struct proxy_config *config, uint32_t database, const struct backend_file *backend_file);
+/* Adds the locations that the scan covers: each role on each server. Call it once, before any other function. It waits
+ * until the servers are identified, which can take a few seconds (location.h). */
 void scan_add_locations(struct scan *scan, struct server_locations *locations);
 /* Call it after the login workers have stopped. Accepts NULL. */
 void scan_free(struct scan *scan);
@@ -28,5 +29,7 @@ void scan_free(struct scan *scan);
 void scan_step(struct scan *scan, const struct session_host *host, int64_t since_us);
 /* Returns when the last successful scan started; 0: none has succeeded. */
 int64_t scan_verified_us(const struct scan *scan);
+/* Like scan_verified_us, but counts only scans in which each address has led to the server of its locations. */
+int64_t scan_locations_verified_us(const struct scan *scan);
 
 #endif

@@ -17,6 +17,7 @@
 #include "client/limits.h"
 #include "client/enforce/common/point.h"
 #include "base/worker_pool.h"
+#include "client/enforce/db/proxy/backend_file.h"
 #include "client/enforce/db/proxy/config.h"
 #include "client/enforce/db/proxy/open_roles.h"
 #include "client/enforce/db/proxy/statement_log.h"
@@ -45,6 +46,7 @@ struct session_host {
     struct point *point;
     struct proxy_settings *settings;
     struct upstream upstreams[LIMIT_PROXY_DATABASES];
+    struct backend_file *backend_file;
     struct session_list sessions;
     uint32_t n_sessions;
     bool draining; /* New sessions are refused. */

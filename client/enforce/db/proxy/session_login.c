@@ -71,7 +71,10 @@ static lapse_result log_in(struct session *session)
                                        .for_people = true};
     lapse_result result =
         shared_role_log_in(session->database, &login, &session->connection, &session->on_server, &session->fault);
-    if (!lapse_is_ok(result) || !session->on_server.accepts_passwords)
+    if (!lapse_is_ok(result))
+        return result;
+    backend_file_add(session->host->backend_file, PQbackendPID(session->connection), session->on_server.log_id);
+    if (!session->on_server.accepts_passwords)
         return result;
     write_query(session, session->role->action, &query);
     result = open_roles_add(session->upstream->open_roles, session->host->point->guard, &query, session->decision.grant,

@@ -248,17 +248,15 @@ static void find_new_backends(struct state *state)
     remove_dropped(state);
 }
 
-/* The server does not record which session prepared a transaction, so it may belong to another session that is still
- * open. */
-static bool may_be_others(const struct state *state, const struct backend *backend)
+/* Returns the PIDs of the sessions that are closed or have prepared nothing, as an array that the caller frees. */
+static char *list_harmless_pids(const struct state *state)
 {
-    for (uint32_t i = 0; i < state->n; i++) {
-        const struct backend *other = &state->backends[i];
-        if (other->prepared && (other->startup_settings & (INTENT_CLEAN_UP | INTENT_DROP)) == 0 &&
-            other->role == backend->role)
-            return true;
-    }
-    return false;
+    char *pids = mem_alloc(12 * (size_t)state->n + 4), *end = stpcpy(pids, "{0");
+    for (const struct backend *backend = state->backends; backend != ARRAY_END(state->backends, state->n); backend++)
+        if (!backend->prepared || (backend->startup_settings & (INTENT_CLEAN_UP | INTENT_DROP)) != 0)
+            end += sprintf(end, ",%d", backend->pid);
+    (void)stpcpy(end, "}");
+    return pids;
 }
 
 static bool is_primary(struct pg_server *pg_server)
@@ -271,10 +269,10 @@ static bool is_primary(struct pg_server *pg_server)
 
 /* Prepared transactions are replicated, and a standby does not list them. After a switchover they are therefore rolled
  * back on the new primary. */
-static bool leaves_nothing(struct state *state, struct backend *backend)
+static bool leaves_nothing(struct state *state, struct backend *backend, const char *harmless_pids)
 {
     const struct left_transactions transactions = {
-        .role = backend->role, .since = backend->since, .may_be_others = may_be_others(state, backend)};
+        .role = backend->role, .since = backend->since, .harmless_pids = harmless_pids};
     struct pg_server *own = server_of(state, backend), *current = &state->pg_servers.items[state->pg_servers.current];
     struct lapse_error error;
     const bool is_demoted = (backend->began_on_primary || backend->prepared) && !is_primary(own);
@@ -314,15 +312,17 @@ static void terminate_on(struct state *state, int at)
         const char *const parameters[] = {batch.pids, batch.others};
         if (!pg_server_query(pg_server, sql, parameters, 2, still, sizeof still, &error))
             return;
+        char *harmless_pids = pg_server->prepares ? list_harmless_pids(state) : NULL;
         for (uint32_t i = batch.from; i < batch.to; i++) {
             struct backend *backend = &state->backends[i];
             if (backend->pg_server != at || (backend->startup_settings & INTENT_CLEAN_UP) == 0 ||
                 is_listed(still, backend->pid))
                 continue;
             backend->pid = 0;
-            if (!pg_server->prepares || leaves_nothing(state, backend))
+            if (!pg_server->prepares || leaves_nothing(state, backend, harmless_pids))
                 drop_backend(state, backend, WATCHDOG_GONE, "");
         }
+        free(harmless_pids);
     }
 }
 
