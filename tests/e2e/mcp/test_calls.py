@@ -78,6 +78,10 @@ def checks_of(grant):
     return eventually("the evidence has the calls", attempt, pause_s=0.2)
 
 
+def attest_removed_container(*selection, code):
+    return cluster.lapse("operator", "exposures", "resolve", *selection, "--container-gone", "--reason", "x", code=code)
+
+
 class Command(unittest.TestCase):
     def prepare(self, name, kind="old", lease_ms=50000, point=""):
         """The server is started through a shell, as npx does. It leaves a process in another session that ignores
@@ -178,6 +182,14 @@ class Command(unittest.TestCase):
                 gateway.send_signal(how)
                 revoke(self.grant, 7)
                 eventually("the supervisor has terminated the server", lambda: not self.alive())
+
+    def test_a_removed_container_is_evidence_for_the_processes_of_a_killed_gateway(self):
+        self.prepare("evicted", lease_ms=3000)
+        gateway, _ = self.start()
+        gateway.kill()
+        revoke(self.grant, 7)
+        attest_removed_container("--point", "evicted-1", code=0)
+        cluster.lapse("dev1", "barrier", self.grant)
 
     def start_kept_call(self, name, tool, point=""):
         """Returns a gateway that lets tool calls continue after its lease expires, and that has one call in
@@ -455,6 +467,9 @@ class Url(unittest.TestCase):
         checks = checks_of(grant)
         self.assertEqual([checks[part]["status"] for part in ("Calls", "Gateway")], ["NOT_ENDED", "ADVISORY"])
         self.assertIn("server.secret-file is not set", checks["Gateway"]["detail"])
+        self.assertIn(
+            "outlive a container", attest_removed_container(cluster.exposures("mcp-url")[-1].id, code=5).stderr
+        )
 
     def test_G5_a_call_that_was_asked_to_stop_is_attested_when_the_maximum_duration_has_passed(self):
         grant, _ = self.begin("default")
