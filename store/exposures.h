@@ -16,7 +16,8 @@ typedef bool (*store_exposure_cb)(void *arg, const struct exposure *exposure, st
 uint32_t store_exposures_open(const struct store *store);
 /* Visits the open exposures that `selector` selects, grouped by principal and enforcement point. Starts after the
  * exposure with the cursor `after`, which may no longer exist, or with the first exposure if `after` is empty. The
- * visited exposure is valid only during the callback, and its `grants_dropped` is current. */
+ * visited exposure and its cursor are valid only during the callback, and its `grants_dropped` is current. With
+ * `include_check_only`, the list also has the records of stopped check-only points, and ends with the running ones. */
 void store_exposure_list(const struct store *store, const struct exposure_selector *selector, struct slice after,
                          store_exposure_cb visit, void *arg);
 /* Visits the exposures that currently affect the access that a barrier ended, including those of the kind

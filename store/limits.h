@@ -23,6 +23,8 @@
 /* Maximum number of principals that have their own merged record for exposures beyond LIMIT_EXPOSURES. The exposures of
  * further principals are merged into one record for the cluster. */
 #define LIMIT_EXPOSURES_MERGED 1024u
+/* Number of buckets in the summary of removed grants that exposures still concern. */
+#define LIMIT_SUMMARY_BUCKETS 8192u
 /* Number of recent changes to enforcement points that the store remembers, so that the leader can track points
  * incrementally. It is enough for 16 full commands. */
 #define LIMIT_POINT_CHANGES 4096u

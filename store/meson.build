@@ -4,7 +4,7 @@ store_sources = [
     'memory/item_pool.c', 'memory/order.c', 'memory/slabs.c', 'memory/strings.c', 'memory/table.c'),
   files(
     'state/accessors.c', 'state/barriers.c', 'state/digest.c', 'state/exposure_index.c', 'state/extra_approvals.c',
-    'state/index.c', 'state/keys.c', 'state/object_table.c', 'state/parent_index.c', 'state/point_table.c', 'state/records.c',
+    'state/grant_keys.c', 'state/index.c', 'state/keys.c', 'state/object_table.c', 'state/parent_index.c', 'state/point_table.c', 'state/records.c',
     'state/requesters.c', 'state/roles.c', 'state/sessions.c', 'state/slots.c', 'state/subject_index.c',
     'state/task_grants.c', 'state/timers.c'),
   files(
@@ -21,7 +21,8 @@ store_sources = [
     'tasks/earlier_denials.c', 'tasks/task_requests.c', 'tasks/tasks.c'),
   files(
     'enforcement/apply_points.c', 'enforcement/barrier_steps.c', 'enforcement/catalogs.c', 'enforcement/exposure_evidence.c',
-    'enforcement/exposure_match.c', 'enforcement/exposure_operations.c', 'enforcement/exposures.c', 'enforcement/point_owners.c',
+    'enforcement/exposure_match.c', 'enforcement/exposure_operations.c', 'enforcement/exposure_search.c',
+    'enforcement/exposure_summary.c', 'enforcement/exposures.c', 'enforcement/point_owners.c',
     'enforcement/probe_results.c', 'enforcement/standing_access.c', 'enforcement/use_records.c'),
   files(
     'grants/bulk_revocation_walk.c', 'grants/bulk_revocations.c', 'grants/families.c', 'grants/mover_queue.c',

@@ -28,7 +28,10 @@ static void add_subjects(struct output_table *table, const struct lapse_exposure
         }
     }
     /* The exposure summaries in a barrier do not list grants. */
-    output_table_words(table, subjects, n, exposure->widened ? "any" : "see `lapse exposures`");
+    output_table_words(table, subjects, n,
+                       exposure->after_revision != 0 ? "any with a grant"
+                       : exposure->widened           ? "any"
+                                                     : "see `lapse exposures`");
 }
 
 /* Returns the operator action that lets the enforcement point verify the termination, or NULL if only an attestation
@@ -65,7 +68,8 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
         (void)snprintf(wait, sizeof wait, "wait until %s", time);
     }
     if (exposure->kind == LAPSE_EXPOSURE_CHECK_ONLY)
-        output_table_strings(table, wait, NULL);
+        output_table_strings(
+            table, "close the sessions at the resource; this applies until an hour after a grant's end", NULL);
     else
         output_table_cell(table, "%s%s%s%s%s and run `lapse exposures resolve %s --reason TEXT`",
                           remedy == NULL ? "" : remedy, remedy == NULL ? "" : "; or ", wait,

@@ -157,8 +157,10 @@ static lapse_result prepare_list_exposures(const struct unary_request *request, 
         result = parse_page_size(message->page_size, &call->scan.page, error);
     if (lapse_is_ok(result))
         result = parse_selector(call, &message->selector, &selector, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
         call->scan.after = core_call_keep(call, message->page_token, strlen(message->page_token));
+        call->scan.include_check_only = message->include_check_only;
+    }
     buf_free(&selector);
     free(message);
     return result;

@@ -82,6 +82,7 @@ struct core_scan {
     uint64_t cursor_origin; /* LIST: identifies the in-memory store for which a nonzero `cursor` is valid. */
     struct store_scope_cursor *scope_cursor; /* SCAN: the position, which the subscription owns. */
     uint32_t page;
+    bool include_check_only; /* EXPOSURES: as in the request. */
     /* POINTS: resume after this id and the revision `cursor`. OBJECTS, SCAN_LOCKS: resume after this name. Empty starts
      * at the first item. */
     struct slice after;

@@ -91,9 +91,9 @@ static bool add_summary_to(struct core_page *page, uint32_t field, const struct 
 
 struct exposure_page {
     struct core_page page;
-    struct slice cursor;    /* Cursor of the last exposure, if the page is full. */
-    struct slice principal; /* If not empty, only the exposures of this principal's points are listed. */
-    bool is_restricted;     /* The caller may see only the grant in the selector. */
+    char cursor[LIMIT_OBJECT_NAME + 1]; /* Cursor of the last exposure, if the page is full. */
+    struct slice principal;             /* If not empty, only the exposures of this principal's points are listed. */
+    bool is_restricted;                 /* The caller may see only the grant in the selector. */
 };
 
 static bool add_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
@@ -105,9 +105,10 @@ static bool add_exposure(void *arg, const struct exposure *exposure, struct slic
         return true;
     list->page.result =
         PROTO_ENCODE_ITEM(&list->page.call->response, exposure, ANSWER_LIST_EXPOSURES_RESPONSE_EXPOSURES, exposure);
-    if (!core_page_count_item(&list->page))
-        list->cursor = cursor;
-    return list->cursor.len == 0;
+    if (core_page_count_item(&list->page))
+        return true;
+    CHECK(slice_to_cstr(cursor, list->cursor, sizeof list->cursor));
+    return false;
 }
 
 void core_exposures_list(struct core_call *call)
@@ -127,14 +128,15 @@ void core_exposures_list(struct core_call *call)
         return;
     }
     const struct exposure_selector selector = {call->grant, call->scan.filter.person, call->scan.filter.resource,
-                                               call->scan.point};
+                                               call->scan.point, call->scan.include_check_only};
     struct exposure_page list = {
         .page.call = call, .principal = slice_str(sees_all ? "" : call->principal), .is_restricted = sees_grant};
     list.page.result = PROTO_ENCODE(&call->response, list_exposures_response, PROTO_POINT(position));
     if (lapse_is_ok(list.page.result))
         store_exposure_list(core_call_store(call), &selector, call->scan.after, add_exposure, &list);
     if (lapse_is_ok(list.page.result))
-        list.page.result = PROTO_ENCODE(&call->response, list_exposures_response, .next_page_token = list.cursor);
+        list.page.result =
+            PROTO_ENCODE(&call->response, list_exposures_response, .next_page_token = slice_str(list.cursor));
     core_call_finish(call, list.page.result);
 }
 

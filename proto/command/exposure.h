@@ -12,8 +12,8 @@
 /* Maximum number of grants that one reported session names: its current grant, and the grants under which it ran
  * earlier. */
 #define LIMIT_EXPOSURE_SESSION_GRANTS 8u
-/* Maximum number of grants that one exposure lists. An exposure with more grants lists none, and affects its whole
- * scope instead. */
+/* Maximum number of grants that one exposure lists. An exposure with more grants lists none, and describes them
+ * by its scope instead. */
 #define LIMIT_EXPOSURE_GRANTS 128u
 /* Maximum total length of an enforcement point's locations, the hosts or databases where its sessions run. */
 #define LIMIT_LOCATIONS (6u * 1024)
@@ -88,6 +88,7 @@ struct exposure {
     struct slice resolution_reason;
     bool grants_dropped;
     bool confined;
+    uint64_t after_revision;
     uint32_t n_grants; /* Set by the decoder. */
 };
 
@@ -95,13 +96,15 @@ struct exposure_report {
     uint64_t version, revision, scan_revision;
     struct slice sessions; /* Encoded; iterate with unverified_session_next(). */
     bool truncated;
-    uint32_t n_sessions; /* Set by the decoder. */
+    struct slice open_grants;           /* Encoded; iterate with exposed_grant_next(). */
+    uint32_t n_sessions, n_open_grants; /* Set by the decoder. */
 };
 
 /* lapse.v1.ExposureSelector: selects exposures for an operator. */
 struct exposure_selector {
     struct grant_id grant;
     struct slice subject, resource, point;
+    bool include_check_only; /* ListExposuresRequest.include_check_only. It is not encoded. */
 };
 
 /* The ways in which a selector describes the access that a command ends. The numbers are those of the disk format. */

@@ -43,6 +43,7 @@ enum object_kind {
     OBJECT_EXPOSURE = 28,     /* lapse.v1.Exposure (store/enforcement/exposures.h). */
     /* lapse.v1.Lock: a lifted lock that an enforcement point may have missed. Needs feature level 2. */
     OBJECT_LIFTED_LOCK = 29,
+    OBJECT_EXPOSURE_SUMMARY = 30, /* See store/enforcement/exposure_summary.c. */
     OBJECT_KINDS
 };
 

@@ -200,11 +200,12 @@ static void visit_exposures(const struct store *store, uint32_t item, store_expo
     const struct exposure *exposure;
     if (exposure_at(store, 0) == NULL)
         return;
-    selection_of_barrier(store, item, &selection);
+    selection_of_barrier(store, item, LIMIT_EXPOSURE_SCAN, &selection);
     for (uint32_t i = 0; (exposure = exposure_at(store, i)) != NULL; i++)
         if (exposure_matches(&selection, exposure) &&
             !visit(arg, exposure, store_object_at(store, OBJECT_EXPOSURE, i)->name))
-            return;
+            break;
+    selection_release(&selection);
 }
 
 static bool count_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
@@ -542,8 +543,9 @@ static void annotate_receipt(const struct store *store, uint32_t item, uint32_t 
     const struct exposure_range range =
         exposures_of_point(store, store_string(store, instance->principal), store_string(store, instance->id));
     struct selection selection;
-    if (range.first < range.end)
-        selection_of_barrier(store, item, &selection);
+    if (range.first == range.end)
+        return;
+    selection_of_barrier(store, item, LIMIT_EXPOSURE_BRIEF_SCAN, &selection);
     for (uint32_t i = range.first; i < range.end; i++) {
         const struct exposure *exposure = exposure_at(store, i);
         if (!random_id_equal(&exposure->instance, &instance->instance) || !exposure_matches(&selection, exposure))
@@ -552,22 +554,24 @@ static void annotate_receipt(const struct store *store, uint32_t item, uint32_t 
         if (receipt->level == RECEIPT_ENFORCED)
             receipt->level = exposure_outcome(exposure->kind) == OUTCOME_FAILED ? RECEIPT_FAILED : RECEIPT_RECEIVED;
         receipt->not_ended = receipt->level != RECEIPT_FAILED;
-        return;
+        break;
     }
+    selection_release(&selection);
 }
 
 /* Returns true if a point that only checks access, and terminates no sessions, may have admitted the access that the
  * barrier ends. The last result is cached, because many points have the same scope. */
-static bool was_checked(struct apply *apply, uint32_t item, string_id scope)
+static bool was_checked(struct apply *apply, uint32_t item, string_id scope, uint32_t limit)
 {
     const struct store *store = apply->store;
     const uint64_t id = u48_get(barrier_at(&store->barriers, item)->id);
     if (apply->checked.barrier != id || apply->checked.scope != scope) {
         struct selection selection;
-        selection_of_barrier(store, item, &selection);
+        selection_of_barrier(store, item, limit, &selection);
         apply->checked.barrier = id;
         apply->checked.scope = scope;
         apply->checked.result = selection_was_checked(&selection, store_string(store, scope));
+        selection_release(&selection);
     }
     return apply->checked.result;
 }
@@ -588,9 +592,13 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, e
         exposures_note_receipt(apply, point, u48_get(track_at(barriers, barrier_at(barriers, item)->track)->revision),
                                level == RECEIPT_ENFORCED);
     const bool only_checks = instance->termination == TERMINATION_NONE;
+    /* From feature level 2, the record of a departed check-only point decides the outcome, and its receipt only
+     * informs. The departure of a fleet therefore does not repeat a long search for each point. */
+    const bool is_decisive = apply->command->type == COMMAND_RECORD_RECEIPTS || store->level < LEVEL_SECOND;
     if (only_checks) {
         receipt.level = is_present ? RECEIPT_RECEIVED : level;
-        receipt.not_ended = was_checked(apply, item, instance->scope);
+        receipt.not_ended =
+            was_checked(apply, item, instance->scope, is_decisive ? LIMIT_EXPOSURE_SCAN : LIMIT_EXPOSURE_BRIEF_SCAN);
     } else {
         annotate_receipt(store, item, point, &receipt);
     }
@@ -599,7 +607,7 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, e
     digest_sub(&store->sum, digest_of_barrier(store, item));
     struct receipt_entry *entry = &edit_block(barriers, track)->entries[at];
     struct track_item *place = slabs_edit(&barriers->tracks, track);
-    if (only_checks && receipt.not_ended)
+    if (only_checks && receipt.not_ended && is_decisive)
         ((struct barrier_item *)slabs_edit(&barriers->items, item))->check_only = true;
     entry->level = (uint8_t)receipt.level;
     entry->not_ended = receipt.not_ended;

@@ -175,6 +175,27 @@ static void record_truncation(struct apply *apply, const struct reporter *report
         exposure_replace(apply, i, &exposure, "");
 }
 
+/* Stores the grants under which a leaving instance has sessions, as a hidden ABSENT exposure that the instance's end
+ * replaces. Without this record, the end covers all grants that the instance may have used. */
+static void record_open_grants(struct apply *apply, const struct reporter *reporter, struct slice reported)
+{
+    struct store *store = apply->store;
+    struct exposure exposure = new_exposure(apply, reporter, EXPOSURE_ABSENT, "");
+    struct buf grants;
+    uint32_t i;
+    if (find_own(store, reporter, EXPOSURE_ABSENT, &i))
+        exposure_remove(store, i);
+    buf_init(&grants, LIMIT_OBJECT_BYTES);
+    if (!exposures_are_full(store, exposure.principal) &&
+        list_session_grants(store, exposure.scope, reported, &grants)) {
+        exposure.id = reporter->point.revision; /* No exposure has this ID, because no exposure event has it. */
+        exposure.resolution = RESOLUTION_REPLACED;
+        exposure.grants = buf_slice(&grants);
+        exposure_update(store, &exposure);
+    }
+    buf_free(&grants);
+}
+
 static bool reports_session(const struct exposure_report *report, const struct random_id *id)
 {
     struct unverified_session session;
@@ -195,7 +216,7 @@ static const char *find_evidence(const struct reporter *reporter, const struct e
         return exposure->revision != 0 && exposure->kind != EXPOSURE_UNCONFIRMED && is_same_process(reporter, exposure)
                    ? "the same process registered again and reported its sessions"
                    : NULL;
-    if (exposure->kind != EXPOSURE_UNCONFIRMED && report->truncated)
+    if (exposure->kind == EXPOSURE_ABSENT || (exposure->kind != EXPOSURE_UNCONFIRMED && report->truncated))
         return NULL;
     if (random_id_is_zero(&exposure->session.id))
         return "the point reported its sessions";
@@ -315,8 +336,9 @@ lapse_result exposures_apply_report(struct apply *apply)
     const struct point_item *point = points_at(&store->points, item);
     const struct exposure_range range = exposures_of_principal(store, reporter.point.principal);
     const uint64_t committed = point->report_version == 0 ? 1 : point->report_version;
-    apply->outcome->repeated = report.version < committed || (report.version == committed && report.sessions.len == 0 &&
-                                                              !report.truncated && range.first == range.end);
+    apply->outcome->repeated =
+        report.version < committed || (report.version == committed && report.sessions.len == 0 &&
+                                       report.open_grants.len == 0 && !report.truncated && range.first == range.end);
     if (apply->outcome->repeated)
         apply->outcome->revision = store->revision;
     if (apply->outcome->repeated || !apply_acts(apply, result))
@@ -333,6 +355,8 @@ lapse_result exposures_apply_report(struct apply *apply)
         has_overflowed |= !record_session(apply, &reporter, &session);
     if (report.truncated || has_overflowed)
         record_truncation(apply, &reporter, report.version > committed);
+    if (store->level >= LEVEL_SECOND)
+        record_open_grants(apply, &reporter, report.open_grants);
     /* A report from before the activation does not account for the barriers that have skipped the instance (P10). */
     if (!reporter.point.fenced && !reporter.point.synchronizing &&
         report.revision >= reporter.point.activation_revision)
@@ -391,12 +415,6 @@ static bool add_if_usable(void *arg, uint32_t slot)
     return !is_usable || exposure_add_grant(usable->store, &usable->grants, slot);
 }
 
-/* Returns true if the store may have dropped ended grants early, which it does oldest first when it is full. */
-static bool may_have_trimmed(const struct store *store)
-{
-    return store_ended(store) >= store->ended_max / 2 || store->requesters.ended_bytes >= store->ended_bytes_max / 2;
-}
-
 bool exposure_may_have_lost_grants(const struct store *store, const struct exposure *exposure)
 {
     if (exposure->kind != EXPOSURE_ABSENT || !exposure->widened)
@@ -406,7 +424,7 @@ bool exposure_may_have_lost_grants(const struct store *store, const struct expos
     const int64_t needed_from_ms = exposure->since_ms - store->retention_ms / 2;
     const uint32_t oldest = timers_oldest_ended(store);
     return exposure->grants_dropped || store->time_ms - store->retention_ms >= needed_from_ms ||
-           (may_have_trimmed(store) &&
+           (store_may_have_trimmed(store) &&
             (oldest == 0 || (int64_t)u48_get(store_record(store, oldest)->end_recorded_ms) >= needed_from_ms));
 }
 
@@ -418,8 +436,7 @@ static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t 
     if (store_epoch_start(store, &start) && u48_get(item->revision) <= start.revision)
         /* The instance registered before a restore, so it may have used a grant issued after the backup. */
         return true;
-    const uint32_t oldest = timers_oldest_ended(store);
-    if (may_have_trimmed(store) && (oldest == 0 || u48_get(store_record(store, oldest)->revision) > confirmed))
+    if (store_may_have_trimmed_after(store, confirmed))
         return true;
     uint32_t n = 0;
     for (uint32_t i = item->first_session; i != 0; i = session_at(&store->sessions, i)->following)
@@ -456,45 +473,138 @@ static bool has_admitted_nothing(const struct store *store, const struct point *
     return point->synchronizing && !(store_epoch_start(store, &start) && point->revision <= start.revision);
 }
 
+/* Returns true if the instance has an unconfirmed revocation whose grants the store may have removed. */
+static bool has_old_revocations(const struct store *store, const struct reporter *reporter)
+{
+    uint32_t i;
+    return store->level >= LEVEL_SECOND && find_own(store, reporter, EXPOSURE_UNCONFIRMED, &i) &&
+           exposure_at(store, i)->since_ms <= store->time_ms - store->retention_ms / 2;
+}
+
+/* Returns true if many instances with this scope have just ended. Their further exposures list no grants, which bounds
+ * the work for each departure, and for each later comparison. */
+static bool is_losing_fleet(const struct store *store, struct slice scope)
+{
+    const struct exposure *other;
+    uint32_t n = 0;
+    for (uint32_t i = 0; n < LIMIT_FLEET_LISTS && (other = exposure_at(store, i)) != NULL; i++)
+        n += other->kind == EXPOSURE_ABSENT && other->until_ms > store->time_ms - LIMIT_FLEET_LOSS_MS &&
+             slice_equal(other->scope, scope);
+    return n == LIMIT_FLEET_LISTS;
+}
+
+/* Opens the exposure with the grants that were usable after `usable->after_revision`, unless there are none.
+ * `is_unknown` means that the instance may have used other grants, too. */
+static void open_with_usable_grants(struct apply *apply, struct exposure *exposure, struct usable_grants *usable,
+                                    bool is_unknown)
+{
+    const struct store *store = apply->store;
+    buf_init(&usable->grants, LIMIT_OBJECT_BYTES);
+    exposure->grants_dropped = is_unknown && exposure->kind == EXPOSURE_ABSENT;
+    const bool has_window = store->level >= LEVEL_SECOND && !is_unknown;
+    exposure->widened = is_unknown || (has_window && is_losing_fleet(store, exposure->scope)) ||
+                        !index_visit_scope(store, exposure->scope, LIMIT_EXPOSURE_SCAN, add_if_usable, usable);
+    exposure->after_revision = exposure->widened && has_window ? usable->after_revision : 0;
+    exposure->grants = buf_slice(&usable->grants);
+    if (exposure->after_revision != 0 ? exposure_may_have_grants(store, exposure, LIMIT_EXPOSURE_BRIEF_SCAN)
+                                      : exposure->widened || exposure->grants.len > 0)
+        exposure_open(apply, exposure);
+    buf_free(&usable->grants);
+}
+
+/* Returns true if the store may have removed a grant that ended after `revision`, and within LIMIT_CHECK_ONLY_MS. */
+static bool may_miss_checked_grants(const struct store *store, uint64_t revision)
+{
+    const uint32_t oldest = timers_oldest_ended(store);
+    return store_may_have_trimmed_after(store, revision) &&
+           (oldest == 0 ||
+            (int64_t)u48_get(store_record(store, oldest)->end_recorded_ms) > store->time_ms - LIMIT_CHECK_ONLY_MS);
+}
+
+/* Records the window of a check-only instance. The record lasts as long as its grants, so the instances of a principal
+ * that have the same scope share one record, which names the last of them. */
+static void record_check_only(struct apply *apply, struct exposure *exposure, uint64_t registered)
+{
+    struct store *store = apply->store;
+    const struct exposure_range range = exposures_of_principal(store, exposure->principal);
+    struct epoch_start start;
+    exposure->reason = slice_str("a check-only point has stopped, and the sessions that it admitted may be open");
+    exposure->widened = true;
+    exposure->after_revision = registered;
+    exposure->grants_dropped = may_miss_checked_grants(store, registered) ||
+                               (store_epoch_start(store, &start) && registered <= start.revision);
+    for (uint32_t i = range.first; i < range.end; i++) {
+        const struct exposure *old = exposure_at(store, i);
+        if (old->kind != EXPOSURE_CHECK_ONLY || old->after_revision == 0 || !slice_equal(old->scope, exposure->scope))
+            continue;
+        exposure->instance = (struct random_id){{0}};
+        exposure->since_ms = old->since_ms;
+        exposure->after_revision = old->after_revision < registered ? old->after_revision : registered;
+        exposure->grants_dropped |= old->grants_dropped && apply->now_ms < old->until_ms + LIMIT_CHECK_ONLY_MS;
+        exposure_remove(store, i);
+        exposure_insert(apply, *exposure);
+        return;
+    }
+    if (exposure->grants_dropped || exposure_may_have_grants(store, exposure, LIMIT_EXPOSURE_BRIEF_SCAN))
+        exposure_open(apply, exposure);
+}
+
+/* Opens the exposure of an instance whose work may continue. `named` lists the grants of all of its sessions, or is
+ * empty if they are unknown. */
+static void record_absence(struct apply *apply, uint32_t point, enum point_end end, uint64_t confirmed,
+                           struct slice named)
+{
+    const struct store *store = apply->store;
+    const struct reporter reporter = read_reporter(store, point);
+    struct exposure exposure = new_exposure(apply, &reporter, EXPOSURE_ABSENT, describe_end(end));
+    struct usable_grants usable = {.store = store, .after_revision = reporter.point.revision};
+    uint32_t i;
+    exposure.until_ms = apply->now_ms;
+    if (reporter.point.termination == TERMINATION_NONE) {
+        exposure.kind = EXPOSURE_CHECK_ONLY;
+        exposure.reason = slice_str("the point only answered checks, and left within the last hour");
+        exposure.attest_ms = apply->now_ms + LIMIT_CHECK_ONLY_MS;
+        usable.after_ms = apply->now_ms - LIMIT_CHECK_ONLY_MS;
+    } else {
+        await_evidence(apply, &reporter, store->revision, &exposure);
+        usable.after_revision = confirmed > usable.after_revision ? confirmed : usable.after_revision;
+    }
+    const bool is_truncated = find_own(store, &reporter, EXPOSURE_TRUNCATED, &i);
+    if (exposure.kind == EXPOSURE_CHECK_ONLY && store->level >= LEVEL_SECOND) {
+        record_check_only(apply, &exposure, reporter.point.revision);
+    } else if (named.len > 0 && end == POINT_END_LEFT_OPEN && !is_truncated) {
+        exposure.grants = named;
+        exposure_open(apply, &exposure);
+    } else {
+        open_with_usable_grants(apply, &exposure, &usable,
+                                is_truncated || has_old_revocations(store, &reporter) ||
+                                    may_miss_grants(store, point, usable.after_revision));
+    }
+}
+
 void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end, uint64_t confirmed)
 {
     struct store *store = apply->store;
     const struct reporter reporter = read_reporter(store, point);
     const uint64_t revision = store->revision;
-    /* A departing point's claim that it has no open sessions is not trusted if the point or its principal is locked, or
+    /* A departing point's claim about its open sessions is not trusted if the point or its principal is locked, or
      * has lost its role. */
-    if (end == POINT_END_LEFT && (locks_of_point(store, reporter.point.id, apply->now_ms) != NULL ||
-                                  (store_roles_of(store, reporter.point.principal) & ROLE_ENFORCER) == 0))
+    const bool is_trusted = locks_of_point(store, reporter.point.id, apply->now_ms) == NULL &&
+                            (store_roles_of(store, reporter.point.principal) & ROLE_ENFORCER) != 0;
+    if (end == POINT_END_LEFT && !is_trusted)
         end = POINT_END_FENCED;
     const bool leaves_work = point_leaves_open(reporter.point.termination, end);
     uint32_t i;
-    const bool is_truncated = find_own(store, &reporter, EXPOSURE_TRUNCATED, &i);
-    const bool has_unlisted_sessions = is_truncated || end == POINT_END_LEFT_OPEN;
-
-    if (leaves_work && (has_unlisted_sessions || !has_admitted_nothing(store, &reporter.point))) {
-        struct exposure exposure = new_exposure(apply, &reporter, EXPOSURE_ABSENT, describe_end(end));
-        struct usable_grants usable = {.store = store};
-        exposure.until_ms = apply->now_ms;
-        if (reporter.point.termination == TERMINATION_NONE) {
-            exposure.kind = EXPOSURE_CHECK_ONLY;
-            exposure.reason = slice_str("the point only answered checks, and left within the last hour");
-            exposure.attest_ms = apply->now_ms + LIMIT_CHECK_ONLY_MS;
-            usable.after_revision = reporter.point.revision;
-            usable.after_ms = apply->now_ms - LIMIT_CHECK_ONLY_MS;
-        } else {
-            await_evidence(apply, &reporter, revision, &exposure);
-            usable.after_revision = confirmed > reporter.point.revision ? confirmed : reporter.point.revision;
-        }
-        buf_init(&usable.grants, LIMIT_OBJECT_BYTES);
-        const bool is_unknown = is_truncated || may_miss_grants(store, point, usable.after_revision);
-        exposure.grants_dropped = is_unknown && exposure.kind == EXPOSURE_ABSENT;
-        exposure.widened =
-            is_unknown || !index_visit_scope(store, exposure.scope, LIMIT_EXPOSURE_SCAN, add_if_usable, &usable);
-        exposure.grants = buf_slice(&usable.grants);
-        if (exposure.widened || exposure.grants.len > 0)
-            exposure_open(apply, &exposure);
-        buf_free(&usable.grants);
+    const bool has_unlisted_sessions = find_own(store, &reporter, EXPOSURE_TRUNCATED, &i) || end == POINT_END_LEFT_OPEN;
+    struct buf named;
+    buf_init(&named, LIMIT_OBJECT_BYTES);
+    if (find_own(store, &reporter, EXPOSURE_ABSENT, &i)) {
+        CHECK(lapse_is_ok(buf_append(&named, exposure_at(store, i)->grants.data, exposure_at(store, i)->grants.len)));
+        exposure_remove(store, i);
     }
+    if (leaves_work && (has_unlisted_sessions || !has_admitted_nothing(store, &reporter.point)))
+        record_absence(apply, point, end, confirmed, is_trusted ? buf_slice(&named) : (struct slice){0});
+    buf_free(&named);
 
     const struct exposure_range range = own_range(store, &reporter);
     for (i = range.end; i-- > range.first;) {

@@ -3,7 +3,9 @@
 #include "store/enforcement/exposure_match.h"
 
 #include "proto/command/filter.h"
+#include "proto/command/levels.h"
 #include "proto/model.h"
+#include "store/enforcement/exposure_search.h"
 #include "store/enforcement/limits.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/extensions.h"
@@ -25,13 +27,14 @@ void selector_record_names(const struct store *store, struct selector *selector)
     selector->responsible_names = accounts_names(store, selector->filter.responsible);
 }
 
-void selection_prepare(struct selection *selection)
+void selection_prepare(struct selection *selection, uint32_t limit)
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;
     const struct store_filter *filter = &selector->filter;
     struct grant grant;
     struct task task;
+    selection->search = exposure_search_new(limit);
     if (filter->states != 0 && (filter->states & 1u << GRANT_ACTIVE) == 0)
         selection->started_ms = INT64_MAX;
     if (!grant_id_is_zero(filter->task_id) && tasks_find(store, filter->task_id, &task))
@@ -45,7 +48,7 @@ void selection_prepare(struct selection *selection)
                              !exposure_index_pins(&store->exposures, grant.id);
 }
 
-void selection_of_barrier(const struct store *store, uint32_t item, struct selection *selection)
+void selection_of_barrier(const struct store *store, uint32_t item, uint32_t limit, struct selection *selection)
 {
     const struct barrier_item *barrier = barrier_at(&store->barriers, item);
     const struct track_item *track = barrier->track == 0 ? NULL : track_at(&store->barriers, barrier->track);
@@ -60,7 +63,23 @@ void selection_of_barrier(const struct store *store, uint32_t item, struct selec
         selection->revision = store->revision;
     if (track != NULL && track->selector != 0)
         CHECK(selector_read(store_string(store, track->selector), &selection->selector));
-    selection_prepare(selection);
+    selection_prepare(selection, limit);
+}
+
+void selection_of_everything(const struct store *store, uint32_t limit, struct selection *selection)
+{
+    *selection = (struct selection){.store = store,
+                                    .selector.kind = SELECT_RESOURCE_LOCK,
+                                    .scope = slice_str("*"),
+                                    .id = UINT64_MAX,
+                                    .revision = UINT64_MAX};
+    selection_prepare(selection, limit);
+}
+
+void selection_release(struct selection *selection)
+{
+    exposure_search_free(selection->search);
+    selection->search = NULL;
 }
 
 /* --- Grants --- */
@@ -228,8 +247,7 @@ static bool selects_caller(const struct selection *selection, const struct unver
     return (selector->kind == SELECT_SUBJECT_LOCK || selects_person(selector)) && may_hold_token;
 }
 
-/* Returns true if the command would end a session that was opened with the grant in `slot`. */
-static bool selects_any_use(const struct selection *selection, uint32_t slot)
+bool selection_covers_use(const struct selection *selection, uint32_t slot)
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;
@@ -268,13 +286,23 @@ static bool matches_unknown_grant(const struct selection *selection, const struc
 }
 
 /* Returns true if the exposure may concern access through the locked point. A merged exposure and that of a restore
- * name no point. Another point of the same principal reports the leftover sessions that its scan has found (E4). */
+ * name no point. Another point of the same principal reports the leftover sessions that its scan has found (E4). A
+ * record that several check-only instances share has no instance, and names only the last point. */
 static bool matches_point(const struct selector *selector, const struct exposure *exposure)
 {
     const bool is_reported = exposure->kind == EXPOSURE_SESSION || exposure->kind == EXPOSURE_CANCEL_REQUESTED ||
                              exposure->kind == EXPOSURE_TRUNCATED;
+    const bool is_shared = exposure->kind == EXPOSURE_CHECK_ONLY && random_id_is_zero(&exposure->instance);
     return exposure->point.len == 0 || slice_equal(exposure->point, selector->point) ||
-           (is_reported && slice_equal(exposure->principal, selector->point_principal));
+           ((is_reported || is_shared) && slice_equal(exposure->principal, selector->point_principal));
+}
+
+/* Returns true if the window of an exposure includes all grants that its instances may have used. A check-only point's
+ * grants that the store has removed early stop counting after LIMIT_CHECK_ONLY_MS. */
+static bool has_complete_window(const struct store *store, const struct exposure *exposure)
+{
+    return exposure->after_revision != 0 && !(exposure->kind == EXPOSURE_CHECK_ONLY && exposure->grants_dropped &&
+                                              store->time_ms < exposure->until_ms + LIMIT_CHECK_ONLY_MS);
 }
 
 bool exposure_matches(const struct selection *selection, const struct exposure *exposure)
@@ -289,13 +317,16 @@ bool exposure_matches(const struct selection *selection, const struct exposure *
         return false;
     if (is_session && (selection->selector.kind == SELECT_RESOURCE_LOCK || selects_caller(selection, session)))
         return true;
+    if (exposure->widened && exposure->until_ms != 0 && selection->started_ms > exposure->until_ms)
+        return false;
+    if (has_complete_window(selection->store, exposure))
+        return selection_overlaps_window(selection, exposure->scope, window_of_exposure(selection->store, exposure));
     if (exposure->widened)
-        return (exposure->until_ms == 0 || selection->started_ms <= exposure->until_ms) &&
-               selection->revision >= exposure->first_revision && matches_unknown_grant(selection, session);
+        return selection->revision >= exposure->first_revision && matches_unknown_grant(selection, session);
     struct exposed_grant exposed;
     for (struct slice rest = exposure->grants; exposed_grant_next(&rest, &exposed);) {
         const uint32_t slot = slot_find(selection->store, exposed.grant);
-        if (session->subject.len > 0 ? selection_covers(selection, slot) : selects_any_use(selection, slot))
+        if (session->subject.len > 0 ? selection_covers(selection, slot) : selection_covers_use(selection, slot))
             return true;
     }
     return false;
@@ -318,7 +349,7 @@ static bool skip_unchecked(void *arg, uint32_t slot)
                        (record->state == GRANT_ACTIVE ||
                         (int64_t)u48_get(record->end_recorded_ms) > store->time_ms - LIMIT_CHECK_ONLY_MS) &&
                        scope_overlaps(search->scope, store_string(store, record->resource)) &&
-                       selects_any_use(search->selection, slot);
+                       selection_covers_use(search->selection, slot);
     return !search->is_found;
 }
 
@@ -345,6 +376,11 @@ bool selection_was_checked(const struct selection *selection, struct slice scope
         return false;
     if (selector->kind == SELECT_GRANT && selection->revision == selection->id)
         return true; /* The barrier's scope is exactly the grant's resource, so no search is needed. */
+    if (store->level >= LEVEL_SECOND)
+        return selection_overlaps_window(selection, scope,
+                                         window_of_exposure(store, &(struct exposure){.kind = EXPOSURE_CHECK_ONLY}));
+
+    /* Feature level 1 searches from the scope. */
     struct check_search search = {selection, scope, false};
     /* Search the narrower of the two scopes, because every candidate grant overlaps both. */
     const struct slice narrower = scope_covers(selection->scope, scope) ? scope : selection->scope;

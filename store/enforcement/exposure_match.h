@@ -15,17 +15,25 @@ struct selection {
     uint32_t slot;
     /* When the selected access began; INT64_MAX if it never began, and 0 if the time is unknown. */
     int64_t started_ms;
-    bool is_unlisted; /* True if no exposure lists a selected grant. */
+    bool is_unlisted;               /* True if no exposure lists a selected grant. */
+    struct exposure_search *search; /* The results that the comparisons with several exposures share. */
 };
 
 /* Records the current names of the filter's people, so that a later change of accounts does not change the selector. */
 void selector_record_names(const struct store *store, struct selector *selector);
-/* Computes the remaining members of a selection whose store, selector, scope, ID and revision are set. */
-void selection_prepare(struct selection *selection);
-/* Prepares the selection of the barrier `item`. */
-void selection_of_barrier(const struct store *store, uint32_t item, struct selection *selection);
+/* Computes the remaining members of a selection whose store, selector, scope, ID and revision are set. `limit` bounds
+ * the grants that comparisons examine; beyond it, an exposure that lists no grants matches. Call selection_release()
+ * afterwards. */
+void selection_prepare(struct selection *selection, uint32_t limit);
+/* Prepares the selection of the barrier `item`, as selection_prepare() does. */
+void selection_of_barrier(const struct store *store, uint32_t item, uint32_t limit, struct selection *selection);
+/* Prepares a selection of all access, as selection_prepare() does. */
+void selection_of_everything(const struct store *store, uint32_t limit, struct selection *selection);
+void selection_release(struct selection *selection);
 /* Returns true if the selection covers the grant in `slot`, in whatever state it is. */
 bool selection_covers(const struct selection *selection, uint32_t slot);
+/* Returns true if the command would end a session that was opened with the grant in `slot`. */
+bool selection_covers_use(const struct selection *selection, uint32_t slot);
 /* Returns true if the exposure prevents the revocation or lock that `selection` describes from succeeding (E7). */
 bool exposure_matches(const struct selection *selection, const struct exposure *exposure);
 /* Returns true if a point that has this scope and only checks access may have admitted the selected access within the

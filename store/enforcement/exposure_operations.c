@@ -1,11 +1,14 @@
 #include "store/enforcement/exposure_operations.h"
 
 #include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #include "proto/model.h"
 #include "store/enforcement/exposure_evidence.h"
 #include "store/enforcement/exposure_match.h"
 #include "store/enforcement/exposures.h"
+#include "store/enforcement/limits.h"
 #include "store/exposures.h"
 #include "store/lookup/point_lookup.h"
 #include "store/tasks/tasks.h"
@@ -41,7 +44,7 @@ static void selection_of_operator(const struct store *store, const struct exposu
                 selection->scope = barrier.scope;
         }
     }
-    selection_prepare(selection);
+    selection_prepare(selection, LIMIT_EXPOSURE_SCAN);
 }
 
 lapse_result exposures_validate_attestation(const struct command *command, struct lapse_error *error)
@@ -128,10 +131,15 @@ static lapse_result attest_part(struct apply *apply, uint32_t i, const struct se
     return result;
 }
 
+static bool is_of_point(const struct exposure_selector *selector, const struct exposure *exposure)
+{
+    return selector->point.len == 0 || slice_equal(selector->point, exposure->point);
+}
+
 static bool is_selected(const struct exposure_selector *selector, const struct selection *selection,
                         const struct exposure *exposure)
 {
-    return exposure_is_open(exposure) && (selector->point.len == 0 || slice_equal(selector->point, exposure->point)) &&
+    return exposure_is_open(exposure) && is_of_point(selector, exposure) &&
            (selection->selector.kind == 0 || exposure_matches(selection, exposure));
 }
 
@@ -160,7 +168,7 @@ lapse_result exposures_apply_attestation(struct apply *apply)
                           "no open exposure has the ID %" PRIu64 ". It may have been resolved or replaced; `lapse "
                           "exposures` lists the open ones",
                           id);
-    const lapse_result result =
+    lapse_result result =
         apply->command->resolve_exposure.container_gone ? check_container_gone(apply, exposure) : lapse_ok();
     if (!lapse_is_ok(result))
         return result;
@@ -169,27 +177,95 @@ lapse_result exposures_apply_attestation(struct apply *apply)
     CHECK(lapse_is_ok(exposure_selector_decode(apply->command->resolve_exposure.selector, &selector, NULL)));
     selection_of_operator(store, &selector, &selection);
     if (!is_selected(&selector, &selection, exposure))
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the selector does not match exposure %" PRIu64, id);
-    if (!selects_whole(&selector, exposure))
-        return attest_part(apply, i, &selection);
-    if (apply_acts(apply, lapse_ok()))
+        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                            "the selector does not match exposure %" PRIu64, id);
+    else if (!selects_whole(&selector, exposure))
+        result = attest_part(apply, i, &selection);
+    else if (apply_acts(apply, result))
         attest_whole(apply, i);
-    return lapse_ok();
+    selection_release(&selection);
+    return result;
+}
+
+/* --- Lists --- */
+
+/* The cursor of a running check-only point is this character and the revision of its registration. The character sorts
+ * after the names of all exposures. */
+#define POINT_CURSOR '~'
+#define POINT_CURSOR_LEN 17u
+
+struct listing {
+    const struct exposure_selector *selector;
+    struct selection selection;
+    struct selection checked; /* For check-only points, which are listed only if they may have admitted something. */
+    store_exposure_cb visit;
+    void *arg;
+};
+
+static bool is_checked(const struct listing *listing, const struct exposure *exposure)
+{
+    return listing->selector->include_check_only && exposure->kind == EXPOSURE_CHECK_ONLY &&
+           is_of_point(listing->selector, exposure) && exposure_matches(&listing->checked, exposure);
+}
+
+/* Returns false if the visitor has stopped the list. */
+static bool list_stored(const struct store *store, const struct listing *listing, struct slice after)
+{
+    const struct object *object;
+    for (uint32_t i = store_object_from(store, OBJECT_EXPOSURE, after);
+         (object = store_object_at(store, OBJECT_EXPOSURE, i)) != NULL; i++) {
+        struct exposure exposure = *exposure_at(store, i);
+        if (slice_equal(object->name, after) ||
+            !(is_selected(listing->selector, &listing->selection, &exposure) || is_checked(listing, &exposure)))
+            continue;
+        exposure.grants_dropped |= exposure_may_have_lost_grants(store, &exposure);
+        if (!listing->visit(listing->arg, &exposure, object->name))
+            return false;
+    }
+    return true;
+}
+
+static void list_running_points(const struct store *store, const struct listing *listing, struct slice after)
+{
+    char cursor[POINT_CURSOR_LEN + 1];
+    const bool is_resumed =
+        after.len > 0 && after.data[0] == POINT_CURSOR && slice_to_cstr(after, cursor, sizeof cursor);
+    const uint64_t first = is_resumed ? strtoull(cursor + 1, NULL, 16) + 1 : 0;
+    for (uint32_t i = points_since(&store->points, first), item;
+         (item = points_listed(&store->points, POINTS_BY_AGE, i)) != 0; i++) {
+        struct point point;
+        point_read(points_at(&store->points, item), store->strings.chunks, &point);
+        const struct exposure exposure = {
+            .id = point.revision,
+            .kind = EXPOSURE_CHECK_ONLY,
+            .point = point.id,
+            .instance = point.instance,
+            .principal = point.principal,
+            .scope = point.scope,
+            .reason = slice_str("the point only checks access and cannot terminate sessions"),
+            .since_ms = point.registered_ms,
+            .widened = true,
+            .after_revision = 1, /* Its sessions may be those of an earlier instance. */
+        };
+        if (point.termination != TERMINATION_NONE || point.synchronizing || !is_checked(listing, &exposure))
+            continue;
+        (void)snprintf(cursor, sizeof cursor, "%c%016" PRIx64, POINT_CURSOR, point.revision);
+        if (!listing->visit(listing->arg, &exposure, slice_str(cursor)))
+            return;
+    }
 }
 
 void store_exposure_list(const struct store *store, const struct exposure_selector *selector, struct slice after,
                          store_exposure_cb visit, void *arg)
 {
-    struct selection selection;
-    const struct object *object;
-    selection_of_operator(store, selector, &selection);
-    for (uint32_t i = store_object_from(store, OBJECT_EXPOSURE, after);
-         (object = store_object_at(store, OBJECT_EXPOSURE, i)) != NULL; i++) {
-        struct exposure exposure = *exposure_at(store, i);
-        exposure.grants_dropped = exposure_may_have_lost_grants(store, &exposure);
-        if (!slice_equal(object->name, after) && is_selected(selector, &selection, &exposure) &&
-            !visit(arg, &exposure, object->name))
-            return;
-    }
+    struct listing listing = {.selector = selector, .visit = visit, .arg = arg};
+    selection_of_operator(store, selector, &listing.selection);
+    if (listing.selection.selector.kind == 0)
+        selection_of_everything(store, LIMIT_EXPOSURE_SCAN, &listing.checked);
+    else
+        selection_of_operator(store, selector, &listing.checked);
+    if (list_stored(store, &listing, after) && selector->include_check_only)
+        list_running_points(store, &listing, after);
+    selection_release(&listing.selection);
+    selection_release(&listing.checked);
 }

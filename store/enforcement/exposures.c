@@ -9,6 +9,7 @@
 #include "proto/grant/patterns.h"
 #include "proto/model.h"
 #include "store/changes/events.h"
+#include "store/enforcement/exposure_search.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
 
@@ -277,10 +278,34 @@ bool store_session_exposure(const struct store *store, struct random_id session,
 
 /* --- The object module --- */
 
+bool exposure_may_have_grants(const struct store *store, const struct exposure *exposure, uint32_t limit)
+{
+    struct selection everything;
+    selection_of_everything(store, limit, &everything);
+    const bool may_have = selection_overlaps_window(&everything, exposure->scope, window_of_exposure(store, exposure));
+    selection_release(&everything);
+    return may_have;
+}
+
+/* From feature level 2, the record of a check-only point stays until an hour after the end of its last grant. If the
+ * scope is too large to determine that time, the longest duration of a grant bounds it. */
 static void expire_exposure(struct apply *apply, const struct object *object)
 {
-    exposure_resolve(apply, store_object_from(apply->store, OBJECT_EXPOSURE, object->name), RESOLUTION_MAX_WORK,
-                     "the enforcement point's maximum duration of work has passed");
+    struct store *store = apply->store;
+    const uint32_t i = store_object_from(store, OBJECT_EXPOSURE, object->name);
+    struct exposure exposure = *exposure_at(store, i);
+    if (exposure.kind == EXPOSURE_CHECK_ONLY && store->level >= LEVEL_SECOND &&
+        apply->now_ms < exposure.until_ms + LIMIT_DURATION_MS_MAX + LIMIT_CHECK_ONLY_MS &&
+        exposure_may_have_grants(store, &exposure, LIMIT_EXPOSURE_SCAN)) {
+        exposure.attest_ms = apply->now_ms + LIMIT_CHECK_ONLY_MS;
+        /* A merged record, or a record from feature level 1, gets its window now. */
+        exposure.after_revision += exposure.after_revision == 0;
+        exposure.widened = true;
+        exposure.grants = (struct slice){0};
+        exposure_update(store, &exposure);
+        return;
+    }
+    exposure_resolve(apply, i, RESOLUTION_MAX_WORK, "the enforcement point's maximum duration of work has passed");
 }
 
 static const char *check_exposure(const struct store *store, const struct object *object)
@@ -290,6 +315,8 @@ static const char *check_exposure(const struct store *store, const struct object
     char name[LIMIT_OBJECT_NAME];
     if (!exposure_read(object->value, &exposure) || exposure.kind < EXPOSURE_SESSION ||
         exposure.kind > EXPOSURE_CHECK_ONLY || exposure.id == 0 || exposure.id > store->revision ||
+        (exposure.after_revision != 0 &&
+         (store->level < LEVEL_SECOND || !exposure.widened || exposure.until_ms == 0)) ||
         !lapse_is_ok(principal_validate(exposure.principal, "principal", NULL)) || exposure.scope.len == 0 ||
         !lapse_is_ok(scope_validate(exposure.scope, NULL)) ||
         !lapse_is_ok(locations_validate(exposure.locations, exposure.scope, NULL)) ||

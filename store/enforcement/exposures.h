@@ -25,8 +25,8 @@ struct exposure_range exposures_of_principal(const struct store *store, struct s
  * IDs have the same hash. */
 struct exposure_range exposures_of_point(const struct store *store, struct slice principal, struct slice point);
 /* Appends a grant to a list for exposure.grants, unless it is listed already. Returns false if the list is full, or if
- * exposures already protect too many grants from removal. The exposure must then cover its whole scope (`widened`)
- * instead of listing grants. */
+ * exposures already protect too many grants from removal. The exposure must then be `widened` instead of listing
+ * grants. */
 bool exposure_add_grant(const struct store *store, struct buf *grants, uint32_t slot);
 /* Stores a changed exposure under its ID, without an event. Its slices may borrow from the stored exposure. */
 void exposure_update(struct store *store, const struct exposure *exposure);
@@ -46,6 +46,9 @@ bool exposures_are_full(const struct store *store, struct slice principal);
 /* Assigns the ID and emits EXPOSURE_OPENED. If the limit on exposures is reached, merges the exposure into one with a
  * wider scope (E6). From feature level 2 on, TRUNCATED and UNCONFIRMED exposures are never merged. */
 void exposure_open(struct apply *apply, const struct exposure *exposure);
+/* Returns false if no grant is in the scope and the window of the exposure. `limit` bounds the grants that it
+ * examines. */
+bool exposure_may_have_grants(const struct store *store, const struct exposure *exposure, uint32_t limit);
 /* Validates exposures in a snapshot, and resolves them when they expire. */
 extern const struct object_module exposure_module;
 

@@ -7,14 +7,33 @@
 /* Number of one instance's exposures at which its further unverified sessions are represented by its TRUNCATED
  * exposure. It exceeds the number of sessions in two reports. */
 #define LIMIT_EXPOSURES_PER_INSTANCE 512u
-/* Encoded size at which an exposure's list of grants is full. With a further grant, the exposure matches the
- * enforcement point's whole scope. */
+/* Encoded size at which an exposure's list of grants is full. With a further grant, the exposure lists none. */
 #define LIMIT_EXPOSURE_GRANT_BYTES (8u * 1024)
 /* Maximum number of grants and tasks that the store retains because exposures refer to them. At the limit, a new
- * exposure matches the enforcement point's whole scope instead of listing grants. */
+ * exposure lists no grants. */
 #define LIMIT_EXPOSURE_PINS 65536u
-/* Maximum number of grants that the store examines to list the grants of an exposure (about 1 ms). */
+/* Maximum number of grants that the store examines to list the grants of an exposure, or to find the grants that a
+ * command covers. A command that covers more grants may match an unrelated exposure that lists none. */
 #define LIMIT_EXPOSURE_SCAN 16384u
+/* Maximum number of grants that the store examines for the reason in a receipt, or to find that an ended instance needs
+ * no exposure with a window. At the limit, the receipt gets the reason, and the exposure is opened. */
+#define LIMIT_EXPOSURE_BRIEF_SCAN 64u
+/* Maximum number of ABSENT exposures with the same scope that list their grants within LIMIT_FLEET_LOSS_MS, from
+ * feature level 2. It bounds the work when a fleet of enforcement points is lost at once. */
+#define LIMIT_FLEET_LISTS 16u
+/* The interval in which the store counts exposures for LIMIT_FLEET_LISTS. */
+#define LIMIT_FLEET_LOSS_MS 10000
+/* Maximum number of entries (24 bytes each) in one bucket of the summary of removed grants. Further entries are merged
+ * into one, which can make an unrelated command match an exposure. */
+#define LIMIT_SUMMARY_BUCKET_ENTRIES 128u
+/* Maximum number of exposures that the store examines to decide whether the summary needs a removed grant. At the
+ * limit, it assumes that the grant is needed. */
+#define LIMIT_SUMMARY_WINDOW_SCAN 32u
+/* Maximum number of a task's grants that the summary records separately when the grant that started the task is
+ * removed. With more grants, it records the task's whole scope. */
+#define LIMIT_SUMMARY_TASK_SCAN 256u
+/* Interval at which the store removes the entries of the summary that no exposure needs. */
+#define LIMIT_SUMMARY_CLEANUP_MS (6LL * 3600 * 1000)
 /* Maximum number of exposures in the event BARRIER_COMPLETED. */
 #define LIMIT_EXPOSURES_PER_EVENT 8u
 /* How long after the end of a grant its sessions are assumed to continue at a check-only enforcement point, which never

@@ -5,8 +5,8 @@
 #include "store/state/internal.h"
 
 /* Removes a grant that is in a final state and has no children. If it was the last child, its parent becomes
- * removable. */
-void transition_drop(struct store *store, uint32_t slot);
+ * removable. Returns the additional work for exposures, as an equivalent number of timers. */
+uint32_t transition_drop(struct store *store, uint32_t slot);
 /* Removes the oldest grants in a final state while their number or size exceeds the limit, at most LIMIT_ADVANCE_BATCH
  * of them. Returns the number of removed grants. */
 uint32_t transition_trim(struct store *store);

@@ -48,10 +48,12 @@ static void move_grant(struct apply *apply, uint32_t slot, const struct transiti
     }
     if (before == GRANT_PENDING && next != GRANT_PENDING)
         requesters_decide(store, slot);
-    if (before == GRANT_NONE)
+    if (before == GRANT_NONE) {
         requesters_add(store, slot);
-    else if (grant_state_is_ended(next))
+        key_index_add(store, slot);
+    } else if (grant_state_is_ended(next)) {
         requesters_end(store, slot);
+    }
     if (stays)
         digest_add(&store->sum, digest_grant_numbers(record));
     if (stays && before != next)

@@ -6,13 +6,13 @@
 #include "proto/policy/policy.h"
 
 /* The kind of key under which an eligibility is indexed. */
-enum key_kind {
+enum eligibility_key_kind {
     KEY_MEMBER, /* The key is a member's full name. */
     KEY_PREFIX  /* A prefix without its asterisk. */
 };
 
 struct key {
-    enum key_kind kind;
+    enum eligibility_key_kind kind;
     struct slice text;
 };
 

@@ -107,6 +107,25 @@ bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct sli
                             (name.len <= LIMIT_PRINCIPAL && has_covered_key(store, name, barrier)));
 }
 
+bool leavers_hold_visit(const struct store *store, uint64_t barrier, bool (*visit)(void *arg, struct slice name),
+                        void *arg)
+{
+    char digits[1 + LEAVER_REVISION_DIGITS + 1];
+    (void)snprintf(digits, sizeof digits, " %016" PRIx64, barrier);
+    const struct slice start = slice_str("@ "), suffix = slice_str(digits);
+    const struct object *key;
+    if (!has_covered_key(store, LEAVER_ALL_RECORDED, barrier))
+        return false;
+    for (uint32_t i = store_object_from(store, OBJECT_SCIM_KEY, start);
+         (key = store_object_at(store, OBJECT_SCIM_KEY, i)) != NULL && slice_starts_with(key->name, start); i++) {
+        const size_t used = start.len + suffix.len, len = key->name.len > used ? key->name.len - used : 0;
+        const bool is_covered = len > 0 && slice_equal(slice_of(key->name.data + start.len + len, suffix.len), suffix);
+        if (!visit(arg, slice_of(key->name.data + start.len, is_covered ? len : 0)))
+            return false;
+    }
+    return true;
+}
+
 struct slice leavers_reason(const struct leaver *leaver, char buf[LIMIT_REASON])
 {
     (void)snprintf(buf, LIMIT_REASON, "disabled by SCIM client %.*s", SHOWN(leaver->scim_client));

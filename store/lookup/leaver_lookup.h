@@ -33,6 +33,11 @@ lapse_result leavers_refuse(const struct object *leaver, enum lapse_code code, s
 /* Returns true if the confirmed mass disabling with this barrier has, or may have, disabled the person with this name.
  * Later changes of leavers and accounts do not affect the result. */
 bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct slice name);
+/* Visits the names for which leavers_hold_covers() returns true. It passes an empty name for each name of another
+ * barrier, so that the visitor can bound the work. Returns false if the visitor has returned false, or if the barrier
+ * covers all names. */
+bool leavers_hold_visit(const struct store *store, uint64_t barrier, bool (*visit)(void *arg, struct slice name),
+                        void *arg);
 /* Writes the reason for the leaver's revocations and lock to `buf`, and returns it. */
 struct slice leavers_reason(const struct leaver *leaver, char buf[LIMIT_REASON]);
 /* Returns leavers_reason() for a stored leaver. */

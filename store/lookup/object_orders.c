@@ -63,6 +63,7 @@ void object_orders_add_task(struct store *store, const struct object *object)
 {
     struct task task = {.state = 0};
     CHECK(task_read(object->value, &task));
+    key_index_add_task(&store->key_index, &task);
     if (task.ended_ms == 0)
         add_object(&store->unfinished_tasks, object);
     if (task.ended_ms == 0 && task.state != TASK_ACTIVE)
@@ -71,6 +72,9 @@ void object_orders_add_task(struct store *store, const struct object *object)
 
 void object_orders_remove_task(struct store *store, const struct object *object)
 {
+    struct task task = {.state = 0};
+    CHECK(task_read(object->value, &task));
+    key_index_remove_task(&store->key_index, &task);
     remove_object(&store->unfinished_tasks, object);
     remove_object(&store->stopped_tasks, object);
 }

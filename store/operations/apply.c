@@ -164,7 +164,7 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
         if (kind == HEAP_LIVE)
             fire_timer(apply, slot);
         else
-            transition_drop(store, slot);
+            done += transition_drop(store, slot);
         done += transition_trim(store);
     }
     return done < count ? count - done : 0;

@@ -4,6 +4,7 @@
 #include "store/cluster/cluster.h"
 #include "store/cluster/webhook_cursors.h"
 #include "store/enforcement/catalogs.h"
+#include "store/enforcement/exposure_summary.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/point_owners.h"
 #include "store/enforcement/probe_results.h"
@@ -57,6 +58,7 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_TASK_CARRIED] = &task_member_module,
     [OBJECT_EXPOSURE] = &exposure_module,
     [OBJECT_LIFTED_LOCK] = &lifted_lock_module,
+    [OBJECT_EXPOSURE_SUMMARY] = &summary_module,
 };
 
 uint32_t object_kinds_advance(struct apply *apply, uint32_t count)

@@ -166,9 +166,10 @@ enum remaining_result store_barrier_remaining(const struct store *store, uint64_
     struct barrier barrier;
     if (item == 0)
         return REMAINING_UNKNOWN;
-    selection_of_barrier(store, item, &selection);
+    selection_of_barrier(store, item, LIMIT_REMAINING_SCAN, &selection);
     barrier_read(&store->barriers, item, store->strings.chunks, &barrier);
     struct remaining_search search = {store, &selection, now_ms, visit, arg, .budget = LIMIT_REMAINING_SCAN};
     const enum remaining_result result = search_selection(&search, &barrier);
+    selection_release(&selection);
     return search.budget == 0 ? REMAINING_TRUNCATED : result;
 }

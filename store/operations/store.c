@@ -188,6 +188,7 @@ void store_free(struct store *store)
     login_shares_free(store);
     accounts_free(store);
     tokens_free(store);
+    key_index_free(&store->key_index);
     exposure_index_free(&store->exposures);
     object_table_free(&store->objects);
     free(store);
@@ -215,7 +216,8 @@ static uint64_t bytes_held(const struct store *store)
         bytes += store->heaps[kind].capacity * sizeof(struct timer);
     bytes += object_table_bytes(&store->objects) + bulk_revocations_bytes(store) + tokens_bytes(store) +
              eligibility_bytes(store) + accounts_bytes(store) + login_shares_bytes(store);
-    bytes += exposure_index_bytes(&store->exposures) + order_bytes(&store->resources);
+    bytes +=
+        exposure_index_bytes(&store->exposures) + order_bytes(&store->resources) + key_index_bytes(&store->key_index);
     bytes += item_pool_bytes(&store->subject_nodes) + object_orders_bytes(store);
     bytes += store->n_live_words * sizeof store->live[0];
     return bytes + sizeof *store;

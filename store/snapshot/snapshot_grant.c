@@ -134,6 +134,7 @@ void snapshot_grant_insert(struct store *store, const struct grant *grant)
     record->revision = u48_of(grant->revision);
     store->states[grant->state]++;
     requesters_add(store, slot);
+    key_index_add(store, slot);
     if (!grant_state_is_ended(grant->state))
         slot_mark_live(store, slot, true);
     digest_add(&store->sum, digest_grant(record, store->strings.chunks));

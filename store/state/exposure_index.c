@@ -50,6 +50,49 @@ static void set_pins(struct store *store, const struct exposure *exposure, bool 
     }
 }
 
+static bool is_before_window(uint64_t value, const void *arg)
+{
+    const struct window_entry *entry = (const struct window_entry *)(uintptr_t)value, *key = arg;
+    const int order = slice_compare(entry->pattern, key->pattern);
+    if (order != 0)
+        return order < 0;
+    return entry->exposure->until_ms != key->exposure->until_ms ? entry->exposure->until_ms < key->exposure->until_ms
+                                                                : entry->exposure->id < key->exposure->id;
+}
+
+uint32_t exposure_index_window_from(const struct exposure_index *index, struct slice pattern, int64_t until_ms)
+{
+    const struct exposure first = {.until_ms = until_ms};
+    return order_lower_bound(&index->windows, is_before_window, &(struct window_entry){pattern, &first});
+}
+
+static struct window_entry *window_at(const struct exposure_index *index, uint32_t i)
+{
+    return (struct window_entry *)(uintptr_t)order_at(&index->windows, i);
+}
+
+const struct window_entry *exposure_index_window_at(const struct exposure_index *index, uint32_t i)
+{
+    return i < index->windows.n ? window_at(index, i) : NULL;
+}
+
+static void set_window(struct exposure_index *index, const struct exposure *exposure, bool is_present)
+{
+    struct window_entry key = {slice_str(""), exposure};
+    struct slice rest = exposure->scope;
+    for (bool has_next = exposure->after_revision != 0; has_next; has_next = scope_next(&rest, &key.pattern)) {
+        uint32_t i = order_lower_bound(&index->windows, is_before_window, &key);
+        if (is_present) {
+            order_insert(&index->windows, i, (uintptr_t)memcpy(mem_alloc(sizeof key), &key, sizeof key));
+            continue;
+        }
+        while (window_at(index, i)->exposure != exposure)
+            i++;
+        free(window_at(index, i));
+        order_remove(&index->windows, i);
+    }
+}
+
 static struct exposure *decoded_at(const struct exposure_index *index, uint32_t i)
 {
     return (struct exposure *)(uintptr_t)order_at(&index->decoded, i);
@@ -70,6 +113,7 @@ void exposure_index_add(struct store *store, const struct object *object)
                  (uintptr_t)exposure);
     index->n_open += exposure_is_open(exposure);
     set_pins(store, exposure, true);
+    set_window(index, exposure, true);
 }
 
 void exposure_index_remove(struct store *store, const struct object *object)
@@ -80,6 +124,7 @@ void exposure_index_remove(struct store *store, const struct object *object)
     order_remove(&index->decoded, i);
     index->n_open -= exposure_is_open(exposure);
     set_pins(store, exposure, false);
+    set_window(index, exposure, false);
     free(exposure);
 }
 
@@ -87,11 +132,15 @@ void exposure_index_free(struct exposure_index *index)
 {
     for (uint32_t i = 0; i < index->decoded.n; i++)
         free(decoded_at(index, i));
+    for (uint32_t i = 0; i < index->windows.n; i++)
+        free(window_at(index, i));
+    order_free(&index->windows);
     order_free(&index->decoded);
     order_free(&index->pins);
 }
 
 size_t exposure_index_bytes(const struct exposure_index *index)
 {
-    return order_bytes(&index->decoded) + order_bytes(&index->pins) + index->decoded.n * sizeof(struct exposure);
+    return order_bytes(&index->decoded) + order_bytes(&index->pins) + index->decoded.n * sizeof(struct exposure) +
+           order_bytes(&index->windows) + index->windows.n * sizeof(struct window_entry);
 }

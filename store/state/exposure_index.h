@@ -8,14 +8,21 @@
 struct object;
 struct store;
 
+/* One pattern in the scope of an exposure that has a window (store/enforcement/exposure_window.h). */
+struct window_entry {
+    struct slice pattern; /* Each such exposure also has an entry with an empty pattern. */
+    const struct exposure *exposure;
+};
+
 struct exposure_index {
     struct order decoded; /* Pointers to the decoded exposures, in the order of their objects. */
     struct order pins;    /* Hashes of the grant and task IDs that exposures name, sorted, with duplicates. */
+    struct order windows; /* Pointers to struct window_entry, sorted by pattern, `until_ms` and ID. */
     uint32_t n_open;
 };
 
-/* Returns true if operators see the exposure. An exposure that an operator has attested is hidden, but stays in the
- * table while its point still reports the session. */
+/* Returns true if the exposure has events and can be resolved. An exposure that an operator has attested is hidden, but
+ * stays in the table while its point still reports the session. */
 static inline bool exposure_is_open(const struct exposure *exposure)
 {
     return exposure->resolution == 0 && exposure->kind != EXPOSURE_CHECK_ONLY;
@@ -33,5 +40,9 @@ const struct exposure *exposure_index_at(const struct exposure_index *index, uin
 /* Returns true if an exposure names this grant or task. The store must then keep the grant or task beyond its retention
  * period. */
 bool exposure_index_pins(const struct exposure_index *index, struct grant_id id);
+/* Returns the position of the first window entry that is not before this pattern and time. */
+uint32_t exposure_index_window_from(const struct exposure_index *index, struct slice pattern, int64_t until_ms);
+/* Returns the window entry at position `i`, or NULL past the last. */
+const struct window_entry *exposure_index_window_at(const struct exposure_index *index, uint32_t i);
 
 #endif

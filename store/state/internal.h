@@ -6,6 +6,7 @@
  *   index.c               lists by subject, resource, ...     parent_index.c      parents and children
  *   timers.c              deadlines                           digest.c            digest of the whole state
  *   requesters.c          memory usage of each requester      subject_index.c   searches in a subject's grants
+ *   grant_keys.c          grants by requester, label, task, ...
  *
  * The other directories of store/ build on this one, in the order that store/README.md lists.
  *
@@ -23,6 +24,7 @@
 #include "store/state/digest.h"
 #include "store/state/exposure_index.h"
 #include "store/state/extra_approvals.h"
+#include "store/state/grant_keys.h"
 #include "store/state/keys.h"
 #include "store/state/object_table.h"
 #include "store/state/point_table.h"
@@ -149,6 +151,7 @@ struct store {
     struct item_pool subject_nodes;
     struct order logins_by_token, unfinished_tasks, stopped_tasks; /* See store/lookup/object_orders.h. */
     struct requesters requesters;
+    struct key_index key_index;
     struct item_pool parent_index;
     struct table parent_index_slots;
     uint32_t extension_counts[4096]; /* The number of stored extensions, by a hash of their subject and resource. */
@@ -300,6 +303,11 @@ uint32_t timers_due(const struct store *store, int64_t now_ms, enum heap_kind *k
 void timers_prefetch(const struct store *store);
 /* Returns the slot of the ended grant that will be removed first, or 0. */
 uint32_t timers_oldest_ended(const struct store *store);
+/* Returns true if the store may have removed grants before their retention period was over, which it does oldest first
+ * when it has too many ended grants. */
+bool store_may_have_trimmed(const struct store *store);
+/* Returns true if it may have done so with a grant that ended after `revision`. */
+bool store_may_have_trimmed_after(const struct store *store, uint64_t revision);
 
 /* --- Snapshots: definitions for writer and reader, in addition to proto/lapse/disk/v1/snapshot.proto -------------- */
 

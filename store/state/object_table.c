@@ -48,6 +48,7 @@ uint32_t object_kind_max(enum object_kind kind)
          * stored before the one that it replaces is removed. Each instance can also have a TRUNCATED and an
          * UNCONFIRMED exposure. */
         [OBJECT_EXPOSURE] = LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED + 3 + 2 * LIMIT_POINTS,
+        [OBJECT_EXPOSURE_SUMMARY] = LIMIT_SUMMARY_BUCKETS,
     };
     return most[kind];
 }

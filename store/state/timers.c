@@ -221,6 +221,17 @@ uint32_t timers_oldest_ended(const struct store *store)
     return heap->n == 0 ? 0 : slot_of(&heap->timers[0]);
 }
 
+bool store_may_have_trimmed(const struct store *store)
+{
+    return store_ended(store) >= store->ended_max / 2 || store->requesters.ended_bytes >= store->ended_bytes_max / 2;
+}
+
+bool store_may_have_trimmed_after(const struct store *store, uint64_t revision)
+{
+    const uint32_t oldest = timers_oldest_ended(store);
+    return store_may_have_trimmed(store) && (oldest == 0 || u48_get(store_record(store, oldest)->revision) > revision);
+}
+
 void timers_free(struct store *store)
 {
     free(store->heaps[HEAP_LIVE].timers);

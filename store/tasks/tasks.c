@@ -478,12 +478,15 @@ void tasks_clean_up(struct apply *apply, const struct object *object)
         object_remove(&store->objects, &store->sum, OBJECT_TASK_MEMBER, join_names(object->name, member, name));
     } else if (apply->now_ms < kept_until(&task)) {
         objects_write(store, &(struct object){OBJECT_TASK, object->name, object->value, kept_until(&task)});
-    } else if (exposure_index_pins(&store->exposures, task.id)) {
+    } else if (exposure_index_pins(&store->exposures, task.id) ||
+               (store->exposures.windows.n > 0 && key_index_has_task(&store->key_index, task.id))) {
+        /* An exposure concerns, or may concern, a grant of the task, and selectors can name the task's people. */
         objects_write(store,
                       &(struct object){OBJECT_TASK, object->name, object->value, apply->now_ms + LIMIT_PINNED_TASK_MS});
     } else {
         object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED,
                       requested_name(task.requester, object->name, name));
+        object_orders_remove_task(store, object);
         object_remove(&store->objects, &store->sum, OBJECT_TASK, object->name);
     }
 }

@@ -6,7 +6,7 @@ import json
 import subprocess
 import unittest
 
-from harness import LAPSE, LONG_LEASES, Cluster, eventually, principal
+from harness import LAPSE, LONG_LEASES, Cluster, eventually, messages, principal
 from point import Point
 
 
@@ -89,6 +89,29 @@ class Exposures(unittest.TestCase):
         )
         self.assertEqual(self.exposures("--point", "listed"), [])
         self.lapse("exposures", "resolve", exposure, "--reason", "checked", code=3)
+
+    def test_the_list_shows_running_and_stopped_check_only_points_that_cause_exit_code_7(self):
+        self.cluster = self.enterContext(Cluster(settings=LONG_LEASES))  # No attestation removes these records.
+        grant = self.cluster.request_active(resource="checked/db")
+        with Point(self.cluster, "checked-1", scope=["checked/*"], ends="NOTHING") as stopped:
+            stopped.goodbye()
+            eventually("checked-1 has ended", lambda: not stopped.reader.is_alive())
+        with Point(self.cluster, "checked-2", scope=["checked/*"], ends="NOTHING"):
+            self.lapse("revoke", grant.id, "--reason", "test", code=7)
+            self.assertRegex(
+                self.lapse("exposures", "--grant", grant.id).stdout,
+                r"\n\d+ +CHECK_ONLY +checked-1 .*has stopped.*\n\d+ +CHECK_ONLY +checked-2 .*cannot terminate",
+            )
+            self.assertEqual(self.exposures("--subject", "user:oncall"), [])
+            stub, points = self.cluster.stub("operator", "Enforcement"), []
+            request = messages("enforcement").ListExposuresRequest(selector={"resource": "checked/*"}, page_size=1)
+            self.assertEqual(len(stub.ListExposures(request).exposures), 0)
+            request.include_check_only = True
+            while not points or request.page_token:
+                response = stub.ListExposures(request)
+                points += [exposure.point for exposure in response.exposures]
+                request.page_token = response.next_page_token
+            self.assertEqual(points, ["checked-1", "checked-2"])
 
     def test_an_unknown_grant_or_point_is_an_error(self):
         grant = self.cluster.request_active(resource="spelled/db")

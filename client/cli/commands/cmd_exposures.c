@@ -100,7 +100,7 @@ static int require_known_names(struct cli *cli, const struct lapse_exposure_sele
 
 static int cmd_exposures(struct cli *cli)
 {
-    struct lapse_list_exposures_args args = {.page_token = cli->page_token};
+    struct lapse_list_exposures_args args = {.page_token = cli->page_token, .include_check_only = true};
     int code = parse_selector(cli, &args.selector);
     if (code != CLI_OK || (code = require_known_names(cli, &args.selector)) != CLI_OK)
         return code;
@@ -365,7 +365,8 @@ const struct cli_command command_exposures = {
                "sessions to report. UNCONFIRMED means that it did not confirm a revocation within its lease. ABSENT "
                "means that the point has stopped or lost its lease, and its work may continue. RESTORE and MERGED "
                "result from a restore and from the limit on the number of exposures; only an attestation resolves "
-               "these two.",
+               "these two. CHECK_ONLY names a running or stopped point that cannot terminate sessions. It causes "
+               "exit code 7 for a grant until one hour after the grant's end, and cannot be attested.",
     .flags = exposures_flags,
     .examples = exposures_examples,
     .run = cmd_exposures,

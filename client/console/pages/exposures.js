@@ -97,8 +97,9 @@ export function ExposureList({ exposures }) {
 
 const nameOf = exposure => shown(exposure.point ?? exposure.principal);
 
-function subjectsOf({ session, grants = [], widened }) {
+function subjectsOf({ session, grants = [], widened, after_revision }) {
   if (session?.subject) return person(session.subject);
+  if (after_revision) return 'the users who had a grant for these resources';
   if (widened) return 'any user of these resources';
   const subjects = [...new Set(grants.map(grant => grant.subject))],
     omitted = subjects.length - SUBJECTS_SHOWN;

@@ -824,12 +824,15 @@ static void run_close(struct client_task *task)
     (void)guard_history_notify(guard, guard_now_us(guard));
     pthread_mutex_lock(&guard->lock);
     const bool leaves_work = guard->sessions.n > 0 || !TAILQ_EMPTY(&guard->sessions.exposures.entries);
+    /* The cluster trusts the reported list of grants only after a goodbye. Otherwise it waits for the lease to
+     * expire. */
+    const bool is_list_outdated = leaves_work && guard->sessions.exposures.has_unlisted_grant;
     pthread_mutex_unlock(&guard->lock);
     guard_reset(guard, false);
     client_wait_end(guard->client, &guard->pending);
     if (guard->stream.request == NULL) {
         guard_finish(guard);
-    } else if (guard->stream.admitted && guard->stream.fault.code == LAPSE_OK) {
+    } else if (guard->stream.admitted && guard->stream.fault.code == LAPSE_OK && !is_list_outdated) {
         guard_deregister(guard, leaves_work);
         guard->close_by_us = guard_now_us(guard) + DEREGISTER_MS * 1000LL;
         arm_timer(guard, guard->close_by_us);
@@ -872,6 +875,7 @@ void lapse_guard_close(struct lapse_guard *guard)
     const struct session_time now = guard_session_time(guard);
     const struct session_end end = {.reason = "STALE", .detail = ""};
     guard_sessions_end_matching(&guard->sessions, is_abandoned, NULL, &end, &now);
+    guard_sessions_list_grants(&guard->sessions);
     guard->is_flushing = true;
     pthread_mutex_unlock(&guard->lock);
     guard_batches_send_last(guard);

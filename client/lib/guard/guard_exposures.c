@@ -13,6 +13,7 @@ void guard_exposures_init(struct guard_exposures *exposures)
 {
     *exposures = (struct guard_exposures){0};
     TAILQ_INIT(&exposures->entries);
+    buf_init(&exposures->open_grants, LIMIT_EXPOSURE_REPORT_BYTES);
     guard_exposures_reset(exposures);
 }
 
@@ -27,13 +28,14 @@ void guard_exposures_free(struct guard_exposures *exposures)
 {
     while (!TAILQ_EMPTY(&exposures->entries))
         free_entry(exposures, TAILQ_FIRST(&exposures->entries));
+    buf_free(&exposures->open_grants);
 }
 
 /* The cluster assumes that a newly registered instance has version 1 of the set of unverified sessions, and that this
  * version is empty. */
 void guard_exposures_reset(struct guard_exposures *exposures)
 {
-    exposures->version = TAILQ_EMPTY(&exposures->entries) ? 1 : 2;
+    exposures->version = TAILQ_EMPTY(&exposures->entries) && exposures->open_grants.len == 0 ? 1 : 2;
     exposures->committed = (struct exposure_report){.version = 1};
     exposures->in_flight = (struct exposure_report){0};
     exposures->wanted_revision = 0;
@@ -87,6 +89,13 @@ struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, 
 void guard_exposures_remove(struct guard_exposures *exposures, struct unverified_entry *entry)
 {
     free_entry(exposures, entry);
+    exposures->version++;
+}
+
+void guard_exposures_list_grants(struct guard_exposures *exposures, struct slice grants)
+{
+    CHECK(lapse_is_ok(buf_append(&exposures->open_grants, grants.data, grants.len)));
+    exposures->has_listed_grants = true;
     exposures->version++;
 }
 
@@ -154,6 +163,8 @@ void guard_exposures_write(struct guard_exposures *exposures, uint64_t settled, 
     }
     exposures->in_flight = report;
     report.sessions = buf_slice(&sessions);
+    if (sessions.len + exposures->open_grants.len <= LIMIT_EXPOSURE_REPORT_BYTES)
+        report.open_grants = buf_slice(&exposures->open_grants);
     exposure_report_write(writer, &report);
     buf_free(&sessions);
 }
@@ -172,6 +183,9 @@ void guard_exposures_conclude(struct guard_exposures *exposures, bool is_committ
         }
         exposures->version += has_shrunk && exposures->committed.truncated;
     }
+    /* A cluster at feature level 1 rejects the list, which must not prevent the rest of the report. */
+    if (!is_committed && exposures->in_flight.version != 0)
+        buf_clear(&exposures->open_grants);
     exposures->in_flight = (struct exposure_report){0};
     exposures->retry_us = is_committed ? 0 : retry_us;
 }

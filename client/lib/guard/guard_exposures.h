@@ -30,6 +30,10 @@ struct guard_exposures {
     /* An exposure may be waiting for a report that accounts for all sessions that had to be terminated up to this
      * revision. */
     uint64_t wanted_revision;
+    /* The grants of the sessions that a closing guard leaves open (E3), as the field ExposureReport.open_grants. */
+    struct buf open_grants;
+    bool has_listed_grants;  /* The cluster may have received `open_grants`. */
+    bool has_unlisted_grant; /* A session has started under, or moved to, another grant since then. */
     struct {
         enum scan_phase phase;
         /* The revisions as of which a scan for leftover sessions was last requested, started and verified. */
@@ -49,6 +53,8 @@ struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, 
                                              const struct unverified_session *session);
 /* Removes and frees the entry of a session whose termination is verified. */
 void guard_exposures_remove(struct guard_exposures *exposures, struct unverified_entry *entry);
+/* Adds the grants of all remaining sessions to the next reports. `grants` is encoded, and is copied. */
+void guard_exposures_list_grants(struct guard_exposures *exposures, struct slice grants);
 /* Requests a report that accounts for all sessions that had to be terminated up to `revision`. With `needs_scan`, it
  * also requests a scan that starts after that revision. */
 void guard_exposures_request(struct guard_exposures *exposures, uint64_t revision, bool needs_scan);

@@ -101,6 +101,7 @@ void session_group_enter(struct guard_sessions *sessions, const struct session_g
         (*position)->deadline_ms = grant->deadline_ms;
         TAILQ_INIT(&(*position)->sessions);
         LIST_INIT(&(*position)->ties);
+        sessions->exposures.has_unlisted_grant = sessions->exposures.has_listed_grants;
     }
     struct session_group *group = *position;
     int64_t due_ms = session->warn_ms < group->deadline_ms ? session->warn_ms : group->deadline_ms;

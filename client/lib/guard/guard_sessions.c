@@ -356,6 +356,22 @@ uint64_t guard_sessions_settled(const struct guard_sessions *sessions)
     return oldest == NULL ? sessions->received : oldest->settled;
 }
 
+void guard_sessions_list_grants(struct guard_sessions *sessions)
+{
+    struct buf grants;
+    uint32_t n = 0;
+    buf_init(&grants, LIMIT_EXPOSURE_REPORT_BYTES);
+    struct wire_writer writer = wire_writer(&grants);
+    for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
+        for (const struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next)
+            if (++n <= LIMIT_EXPOSURE_GRANTS)
+                exposed_grant_put(&writer, FIELD_EXPOSURE_REPORT_OPEN_GRANTS, &(struct exposed_grant){group->grant});
+    CHECK(!writer.failed);
+    if (sessions->options.reports_exposures && n > 0 && n <= LIMIT_EXPOSURE_GRANTS)
+        guard_exposures_list_grants(&sessions->exposures, buf_slice(&grants));
+    buf_free(&grants);
+}
+
 void guard_sessions_reset(struct guard_sessions *sessions)
 {
     struct lapse_guard_session *session;

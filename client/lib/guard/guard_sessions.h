@@ -244,6 +244,9 @@ int64_t guard_sessions_mark_overdue(struct guard_sessions *sessions, int64_t now
 uint64_t guard_sessions_settled(const struct guard_sessions *sessions);
 /* Resets the revisions for a new instance, whose history may have lower revisions. */
 void guard_sessions_reset(struct guard_sessions *sessions);
+/* Reports the grants of all sessions, including unrecorded ones, so that the exposure of a closing guard lists no other
+ * grants (E3). Does nothing if they are more than LIMIT_EXPOSURE_GRANTS. Call it at most once. */
+void guard_sessions_list_grants(struct guard_sessions *sessions);
 /* Dequeues the next pending callback. Returns its session and sets `*call`, or returns NULL if none is pending. */
 struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sessions, enum session_call *call);
 

@@ -206,8 +206,8 @@ lapse_result lapse_guard_open(const struct lapse_guard_options *options, const s
                               void *arg, struct lapse_guard **guard, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Sends the last reports (waits at most 3 s), deregisters (waits at most 1 s), and frees the guard. No other call on
- * the guard may be in progress or follow. Close all sessions first: otherwise the cluster opens an exposure, and their
- * handles become invalid. Accepts NULL. Aborts if called from a callback. */
+ * the guard may be in progress or follow. Close all sessions first: otherwise the cluster opens an exposure for their
+ * grants, and their handles become invalid. Accepts NULL. Aborts if called from a callback. */
 void lapse_guard_close(struct lapse_guard *guard);
 
 /* Reads the certificate, key and CA file again, and reconnects with them. Checks continue under the current lease. The

@@ -545,13 +545,38 @@ static void seed_governed_snapshot(struct store *store)
 {
     struct buf bytes = fixture_snapshot(store, 4096);
     for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
-        CHECK(store_object_at(store, (enum object_kind)kind, 0) != NULL);
+        CHECK(store_object_at(store, (enum object_kind)kind, 0) != NULL || kind == OBJECT_EXPOSURE_SUMMARY);
     seed_write("snapshot", "objects", SEED_NO_PREFIX, buf_slice(&bytes));
     buf_free(&bytes);
 }
 
+/* Writes a snapshot at feature level 2, with the record of a check-only point and the summary of a removed grant. */
+static void seed_summary_snapshot(void)
+{
+    struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
+    struct command raise = by_ops(COMMAND_SET_FEATURE_LEVEL, "", ""), point = fixture_register("edge-1", 1, "db/*");
+    raise.set_feature_level.feature_level = point.register_point.feature_level = LEVEL_SECOND;
+    point.register_point.ends = TERMINATION_NONE;
+    const struct command commands[] = {
+        raise,
+        point,
+        fixture_request(1),
+        fixture_about(COMMAND_APPROVE, 1, "user:app1"),
+        {.type = COMMAND_DEREGISTER_POINT, .deregister_point = {fixture_random_id(1), POINT_END_LEFT}},
+        fixture_about(COMMAND_COMPLETE, 1, "user:req1")};
+    for (size_t i = 0; i < ARRAY_LEN(commands); i++)
+        fixture_must(store, commands[i], T0);
+    fixture_must(store, fixture_advance(1000), T0 + 1000);
+    CHECK(store_object_at(store, OBJECT_EXPOSURE_SUMMARY, 0) != NULL);
+    struct buf bytes = fixture_snapshot(store, 4096);
+    seed_write("snapshot", "exposure-summary", SEED_NO_PREFIX, buf_slice(&bytes));
+    buf_free(&bytes);
+    store_free(store);
+}
+
 void seed_events(void)
 {
+    seed_summary_snapshot();
     struct policy_rule rule = governed_rule("glass", "*");
     rule.break_glass = rule.automatic = true;
     rule.review_within_ms = 30000;

@@ -9,9 +9,11 @@
 #include "node/leases/lease_leader.h"
 #include "node/leases/lease_node_internal.h"
 #include "node/shared/renewal_gate.h"
+#include "proto/model.h"
 #include "raft/replica/replica.h"
 #include "store/enforcement/exposure_evidence.h"
 #include "store/enforcement/exposure_match.h"
+#include "store/enforcement/exposure_search.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
@@ -280,6 +282,15 @@ WRAP(bool, exposure_matches, (const struct selection *selection, const struct ex
     return matches;
 }
 
+WRAP(bool, selection_overlaps_window,
+     (const struct selection *selection, struct slice scope, struct exposure_window window))
+{
+    const bool is_absent = window.after_ms == 0;
+    if (is_absent && is_broken(BREAK_WINDOW))
+        window.after_revision = selection->store->revision;
+    return (is_absent && is_broken(BREAK_WINDOW_BLAME)) || __real_selection_overlaps_window(selection, scope, window);
+}
+
 WRAP(bool, selection_was_checked, (const struct selection *selection, struct slice scope))
 {
     return !is_broken(BREAK_CHECK_ONLY) && __real_selection_was_checked(selection, scope);
@@ -341,6 +352,15 @@ WRAP(void, guard_registration, (struct lapse_guard * guard, struct buf *out))
 WRAP(void, guard_deregister, (struct lapse_guard * guard, bool leaves_work))
 {
     __real_guard_deregister(guard, leaves_work && !is_broken(BREAK_GOODBYE));
+}
+
+WRAP(void, guard_exposures_list_grants, (struct guard_exposures * exposures, struct slice grants))
+{
+    struct slice rest = grants;
+    struct exposed_grant first;
+    if (is_broken(BREAK_OPEN_GRANTS) && exposed_grant_next(&rest, &first))
+        grants.len -= rest.len;
+    __real_guard_exposures_list_grants(exposures, grants);
 }
 
 WRAP(void, guard_exposures_conclude, (struct guard_exposures * exposures, bool is_committed, int64_t retry_us))

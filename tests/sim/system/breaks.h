@@ -44,6 +44,9 @@
     X(BREAK_ABSENCE_ENDED, "absence-ended", "E3: the exposure of an absent instance omits grants that have ended")     \
     X(BREAK_ABSENCE_UNRECORDED, "absence-unrecorded",                                                                  \
       "E3: the end of an instance without recorded sessions opens no exposure")                                        \
+    X(BREAK_WINDOW, "window", "E3: the window of an exposure omits grants that have ended")                            \
+    X(BREAK_WINDOW_BLAME, "window-blame", "E3: an exposure with a window fails each command in its scope")             \
+    X(BREAK_OPEN_GRANTS, "open-grants", "E3: a guard that leaves names the grant of only one session")                 \
     X(BREAK_ENDS_PROXY, "ends-proxy", "E3: the expiry of a proxy's lease counts as the end of its statements")         \
     X(BREAK_RESTORE_EXPOSURE, "restore-exposure", "E3: a restore opens no exposure")                                   \
     X(BREAK_SCAN_LOCATION, "scan-location", "E4: a scan of another location counts as evidence")                       \

@@ -73,6 +73,9 @@ static void check_cause(const struct known_exposure *known)
                       session->description);
     if (exposure->widened && exposure->kind != EXPOSURE_UNCONFIRMED && !may_widen(exposure->scope))
         oracle_report(PRECISION, "exposure %" PRIu64 " is widened without need", exposure->id);
+    if (exposure->kind == EXPOSURE_ABSENT && exposure->widened && exposure->after_revision == 0 &&
+        !exposure->grants_dropped)
+        oracle_report(PRECISION, "exposure %" PRIu64 " has neither a list of grants nor a window", exposure->id);
     struct slice grants = exposure->grants;
     for (const struct known_grant *grant; (grant = take_grant(&grants)) != NULL;)
         if (session != NULL ? !is_same_access(grant, session->access->grant)
@@ -175,8 +178,26 @@ static bool lists_load_grant(const struct exposure *exposure)
     return false;
 }
 
+/* Returns whether the command may end a use of a grant that the exposure's instance could have used. */
+static bool ends_use_in_window(const struct command_run *command, const struct exposure *exposure)
+{
+    if (command->coverage == COVERS_RESOURCE && availability_has_profile() &&
+        !is_out_of_scope(command, exposure->scope))
+        return true;
+    for (uint32_t i = 0; i < world.n_grants; i++) {
+        const struct known_grant *grant = world.grants[i];
+        if (grant->original->activated_ms != 0 && grant->original->activated_ms <= exposure->until_ms &&
+            (grant->ended_revision == 0 || grant->ended_revision > exposure->after_revision) &&
+            scope_overlaps(exposure->scope, slice_str(grant->resource)) && may_end_use(command, grant))
+            return true;
+    }
+    return false;
+}
+
 static bool is_related(const struct command_run *command, const struct known_exposure *known)
 {
+    if (known->opened.after_revision != 0)
+        return ends_use_in_window(command, &known->opened);
     if (known->opened.widened || (command->coverage == COVERS_RESOURCE && lists_load_grant(&known->opened)))
         return !is_out_of_scope(command, known->opened.scope);
     if (known->session != NULL && (command->coverage == COVERS_LOGIN || command->coverage == COVERS_RESOURCE))
@@ -199,7 +220,10 @@ static bool concerns_checker(const struct command_run *command)
         if (scope_overlaps(slice_str(scope), slice_str(world.grants[i]->resource)) &&
             may_end_use(command, world.grants[i]))
             return true;
-    return may_widen(slice_str(scope)) && !is_out_of_scope(command, slice_str(scope));
+    /* A restore loses grants, and a limit merges the checker's record. The load has grants for all resources. */
+    return (history_epoch() > 1 || feature_is_enabled(WITH_LOW_LIMITS) ||
+            (command->coverage == COVERS_RESOURCE && availability_has_profile())) &&
+           !is_out_of_scope(command, slice_str(scope));
 }
 
 void exposures_check_failure(const struct command_run *command)

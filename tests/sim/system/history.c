@@ -140,6 +140,7 @@ static void update_grant(const struct store_event *event)
                   known->task != NULL ? (int)known->task->number : -1);
     history.events[event->revision].grant = known;
     history.events[event->revision].state = known->state = event->grant->state;
+    known->activated_ms = event->grant->activated_ms;
     if (known->deadline_ms != event->grant->deadline_ms) {
         known->deadline_ms = event->grant->deadline_ms;
         known->deadline_us = sim_now_us() + (known->deadline_ms - event->time_ms + 1) * MILLISECOND * 101 / 100;

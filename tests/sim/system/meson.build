@@ -62,6 +62,7 @@ endforeach
 small_runs = [short_runs, '--without', 'five-nodes,many-derived-grants,node-kill,node-stop,node-power-loss,node-pause,quorum-loss,slow-disk']
 # A merged exposure or a check-only point fails many commands, which hides a false success.
 exposure_runs = [small_runs, '--without', 'low-limits,checker']
+window_runs = [small_runs, '--with', 'low-limits,point-kill', '--without', 'checker,stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace']
 stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
 system_breaks = {
   'ring': short_runs,
@@ -103,6 +104,9 @@ system_breaks = {
   'absence': [exposure_runs, '--with', 'point-kill'],
   'absence-ended': [exposure_runs, '--with', 'point-partition,short-grants'],
   'absence-unrecorded': [exposure_runs, '--with', 'point-kill,deferred-sessions'],
+  'window': [window_runs],
+  'window-blame': [window_runs, '--with', 'lock-subject'],
+  'open-grants': [exposure_runs, '--with', 'point-stop', '--without', 'point-kill,point-pause,point-partition'],
   'ends-proxy': [exposure_runs, '--with', 'point-pause'],
   'restore-exposure': ['--with', 'restore,stuck-sessions,lock-subject,offboard,bulk-revoke', '--without', 'faults,rollback,long-leases',
                        '--without', 'far-regions,transient-points,bursts,five-nodes,many-derived-grants,low-limits,checker'],

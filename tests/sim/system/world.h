@@ -64,7 +64,7 @@ struct known_grant {
     bool is_task_root;            /* Revoking this grant revokes its whole task. */
     bool is_extended;
     enum grant_state state;
-    int64_t deadline_ms;
+    int64_t activated_ms, deadline_ms;
     uint32_t max_uses, uses_permitted;
     uint32_t n_children;
     int64_t deadline_us; /* The latest true time to which `deadline_ms` can correspond. */

@@ -507,7 +507,11 @@ static void on_exposures(struct fake_edge *edge, struct grpc_call *call, struct 
     check_told(messages, call, report.revision);
     check_told(messages, call, report.scan_revision);
     messages->n_reports++;
-    messages->report = (struct fake_report){report.version, report.revision, report.scan_revision, messages->enforced,
+    messages->report = (struct fake_report){report.version,
+                                            report.revision,
+                                            report.scan_revision,
+                                            messages->enforced,
+                                            .n_open_grants = report.n_open_grants,
                                             .truncated = report.truncated};
     for (; unverified_session_next(&report.sessions, &session); messages->report.n_sessions++) {
         messages->n_abandoned += session.abandoned;

@@ -52,7 +52,7 @@ struct fake_registration {
 struct fake_report {
     uint64_t version, revision, scan_revision;
     uint64_t enforced; /* The revision that the guard had confirmed when the report arrived. */
-    uint32_t n_sessions;
+    uint32_t n_sessions, n_open_grants;
     bool truncated;
     char grant[27], resource[257], description[257], reason[257];
 };

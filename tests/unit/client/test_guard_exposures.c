@@ -621,6 +621,48 @@ Test(guard_exposures, G5_the_goodbye_declares_an_abandoned_session_that_is_not_c
     end(&f);
 }
 
+Test(guard_exposures, E3_closing_names_the_grants_of_all_open_sessions_before_the_goodbye)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *unrecorded;
+    begin_point(&f, 60000);
+    add_grant(&f);
+    (void)enter_table(&f, 1);
+    (void)enter_table(&f, 2);
+    const struct lapse_guard_session_options options = {
+        .query = {.subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read"},
+        .unrecorded = true};
+    expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &unrecorded, NULL)) && decision.permit);
+    (void)close_guard(&f);
+    expect(f.edge->messages.report.n_open_grants == 2 && f.edge->messages.report.n_sessions == 0);
+    expect(f.edge->messages.n_goodbyes == 1 && f.edge->messages.not_ended);
+    end(&f);
+}
+
+static void *close_in_background(void *fixture)
+{
+    (void)close_guard(fixture);
+    return NULL;
+}
+
+Test(guard_exposures, G5_a_guard_sends_no_goodbye_if_a_session_has_moved_to_a_grant_that_it_did_not_name)
+{
+    struct fixture f;
+    pthread_t closer;
+    begin_point(&f, 60000);
+    (void)start_session(&f);
+    wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE}));
+    SET(f.edge, holds_reports, true);
+    expect_eq(pthread_create(&closer, NULL, close_in_background, &f), 0);
+    WAIT_FOR(f.edge, f.edge->messages.report.n_open_grants == 1);
+    (void)fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_COMPLETED});
+    expect_eq(pthread_join(closer, NULL), 0);
+    /* On a slow machine, the guard may close before it has received the event. */
+    expect(f.edge->messages.n_goodbyes == 0 || f.seen.n_moves == 0);
+    end(&f);
+}
+
 Test(guard_exposures, closing_does_not_wait_if_there_is_nothing_to_report)
 {
     struct fixture f;

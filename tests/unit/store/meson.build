@@ -12,7 +12,8 @@ unit_programs += {
     'governance/test_store_change_sets.c', 'governance/test_store_presenters.c', 'governance/test_store_point_extensions.c',
     'test_store_offers.c',
     'test_object_table.c', 'test_store.c', 'test_store_barriers.c', 'test_store_bulk_revocations.c', 'test_store_bulk_revocations_random.c',
-    'test_store_many_points.c', 'test_store_model.c', 'test_store_named_barriers.c', 'test_store_exposures.c', 'test_store_points.c', 'test_store_points_model.c',
+    'test_store_many_points.c', 'test_store_model.c', 'test_store_named_barriers.c', 'test_store_exposure_windows.c', 'test_store_exposures.c',
+    'test_store_points.c', 'test_store_points_model.c',
     'test_store_rules.c', 'test_store_shares.c', 'test_store_snapshot.c', 'test_subject_index.c'),
     [store_dep, threads_dep]],
   # Counts executed basic blocks, so it has its own instrumented copy of the store, with a fixed hash seed.

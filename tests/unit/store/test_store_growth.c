@@ -865,3 +865,46 @@ Test(store_growth, every_command_and_query_is_measured)
     expect_queries_measured(&run, "store/points.h");
     expect_queries_measured(&run, "store/exposures.h");
 }
+
+/* Loses a fleet with `n` grants in its scope. Writes the costs of the last departure and of an unrelated user's
+ * lock. */
+static void measure_lost_fleet(uint32_t n, enum termination_mode ends, uint64_t costs[2])
+{
+    enum { FLEET = 40 };
+    struct store *store = fixture_store(NULL);
+    struct command command = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    command.set_feature_level.feature_level = LEVEL_SECOND;
+    fixture_must(store, command, T0);
+    for (uint64_t i = 1; i <= n; i++) {
+        fixture_must(store, fixture_request(i), T0);
+        fixture_must(store, fixture_about(COMMAND_APPROVE, i, "user:app1"), T0);
+    }
+    for (uint64_t i = 1; i <= FLEET; i++) {
+        command = fixture_register("edge-1", i, "db/*");
+        command.register_point.ends = ends;
+        command.register_point.feature_level = LEVEL_SECOND;
+        fixture_must(store, command, T0);
+        command = (struct command){.type = COMMAND_DEREGISTER_POINT,
+                                   .deregister_point = {fixture_random_id(i), POINT_END_LEASE_EXPIRED}};
+        n_blocks = 0;
+        fixture_must(store, command, T0);
+        costs[0] = n_blocks;
+    }
+    struct barrier barrier;
+    n_blocks = 0;
+    expect(store_barrier_get(store, fixture_must(store, lock_on(LOCK_SUBJECT, "user:dev5", 0), T0).revision, &barrier));
+    costs[1] = n_blocks;
+    expect_eq(barrier.outcome, OUTCOME_ENFORCED);
+    store_free(store);
+}
+
+Test(store_growth, G11_a_lost_fleet_costs_the_same_with_any_number_of_grants_in_its_scope)
+{
+    const enum termination_mode modes[] = {TERMINATION_NONE, TERMINATION_WHILE_RUNNING};
+    for (size_t i = 0; i < ARRAY_LEN(modes); i++) {
+        uint64_t small[2], large[2];
+        measure_lost_fleet(LIMIT_EXPOSURE_GRANTS + 1, modes[i], small);
+        measure_lost_fleet(LARGE, modes[i], large);
+        expect(large[0] < 2 * small[0] && large[1] < 2 * small[1], "termination mode %d", modes[i]);
+    }
+}
