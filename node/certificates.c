@@ -11,48 +11,40 @@ struct tls_files certificates_files(const struct config *config)
                               .deny_list = config->deny_list[0] == '\0' ? NULL : config->deny_list};
 }
 
-/* Rejects a certificate of another node or another domain, which would disconnect this node from all others. Changing
- * the node's name or trust domain requires a restart. */
-static lapse_result load_same_principal(const struct certificates *certificates, const struct tls_files *files,
-                                        struct tls_identity **fresh, struct lapse_error *error)
+/* Takes over the reference to `fresh`. */
+static void use_identity(struct certificates *certificates, struct tls_identity *fresh)
 {
-    const char *principal = tls_identity_principal(certificates->identity);
-    struct tls_identity *loaded = NULL;
-    lapse_result result = tls_identity_load(files, &loaded, error);
-    if (lapse_is_ok(result) && strcmp(tls_identity_principal(loaded), principal) != 0)
-        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is the certificate of %s, but this node is %s",
-                            files->certificate, tls_identity_principal(loaded), principal);
-    if (lapse_is_ok(result))
-        *fresh = loaded;
-    else
-        tls_identity_unref(loaded);
-    return result;
-}
-
-static lapse_result read_files(struct certificates *certificates, const struct tls_files *files,
-                               struct lapse_error *error)
-{
-    struct tls_identity *fresh = NULL;
-    lapse_result result = load_same_principal(certificates, files, &fresh, error);
-    if (!lapse_is_ok(result))
-        return result;
     tls_identity_unref(certificates->identity);
     certificates->identity = fresh;
-    certificates->renewed(certificates->arg, fresh);
+    certificates->handler.on_renewed(certificates->arg, fresh);
+}
+
+static void use_valid_files(struct certificates *certificates, struct tls_identity *fresh)
+{
+    use_identity(certificates, fresh);
+    certificates->handler.on_checked(certificates->arg, "");
     log_info("certificates and deny list reloaded");
-    return result;
 }
 
 static bool on_files_changed(void *arg, bool again)
 {
     struct certificates *certificates = arg;
     const struct tls_files files = certificates_files(certificates->config);
+    struct tls_identity *fresh = tls_identity_ref(certificates->identity);
     struct lapse_error error;
-    bool usable = lapse_is_ok(read_files(certificates, &files, &error));
-    if (!usable && !again)
+    if (lapse_is_ok(tls_identity_renew(&files, TLS_USE_SERVER, &fresh, &error))) {
+        use_valid_files(certificates, fresh);
+        return true;
+    }
+    if (fresh != certificates->identity)
+        use_identity(certificates, fresh); /* It has the old certificate and the new revocations. */
+    else
+        tls_identity_unref(fresh);
+    certificates->handler.on_checked(certificates->arg, error.message);
+    if (!again)
         log_error("certificates not reloaded; keeping the old certificates and retrying",
                   LOG_STR("error", error.message));
-    return usable;
+    return false;
 }
 
 lapse_result certificates_reload(struct certificates *certificates, const struct config *fresh,
@@ -61,19 +53,25 @@ lapse_result certificates_reload(struct certificates *certificates, const struct
     const struct tls_files before = certificates_files(certificates->config), files = certificates_files(fresh);
     /* Start watching the files before reading them, so that no change in between is missed. */
     tls_watch_set_files(&certificates->watch, &files);
-    lapse_result result = read_files(certificates, &files, error);
-    if (!lapse_is_ok(result))
+    struct tls_identity *loaded = tls_identity_ref(certificates->identity);
+    lapse_result result = tls_identity_renew(&files, TLS_USE_SERVER, &loaded, error);
+    if (lapse_is_ok(result)) {
+        use_valid_files(certificates, loaded);
+    } else {
+        tls_identity_unref(loaded);
         tls_watch_set_files(&certificates->watch, &before);
+    }
     return result;
 }
 
 lapse_result certificates_open(struct certificates *certificates, uv_loop_t *loop, const struct config *config,
-                               certificates_renewed_cb renewed, void *arg, struct lapse_error *error)
+                               struct certificates_handler handler, void *arg, struct lapse_error *error)
 {
     const struct tls_files files = certificates_files(config);
-    *certificates = (struct certificates){.config = config, .renewed = renewed, .arg = arg};
+    *certificates = (struct certificates){.config = config, .handler = handler, .arg = arg};
     tls_watch_start(&certificates->watch, loop, &files, on_files_changed, certificates);
-    return tls_identity_load(&files, &certificates->identity, error);
+    lapse_result result = tls_identity_renew(&files, TLS_USE_SERVER, &certificates->identity, error);
+    return lapse_is_ok(result) ? tls_identity_verify(certificates->identity, true, files.certificate, error) : result;
 }
 
 void certificates_close(struct certificates *certificates)

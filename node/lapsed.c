@@ -38,7 +38,7 @@ int lapsed_exit_code(enum lapse_code code)
     case LAPSE_RESOURCE_EXHAUSTED:
         return EX_IOERR;
     case LAPSE_UNAUTHENTICATED:
-        /* The certificate has expired. Automatic restarts bring the node back once it is renewed. */
+        /* The certificate is not valid. Automatic restarts bring the node back once it is renewed. */
         return EX_TEMPFAIL;
     case LAPSE_PERMISSION_DENIED:
         return EX_NOPERM;

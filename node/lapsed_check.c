@@ -14,6 +14,8 @@ static lapse_result check_certificates(const struct config *config, struct lapse
     lapse_result result = tls_identity_load(&files, &identity, error);
     if (lapse_is_ok(result))
         result = peers_check_certificate(config->node_id, identity, error);
+    if (lapse_is_ok(result))
+        result = tls_identity_verify(identity, true, files.certificate, error);
     tls_identity_unref(identity);
     return result;
 }

@@ -198,6 +198,12 @@ static void on_renewed(void *arg, struct tls_identity *identity)
     core_set_identity(node->core, identity);
 }
 
+static void on_certificates_checked(void *arg, const char *error)
+{
+    const struct node *node = arg;
+    core_set_reload_error(node->core, CORE_NODE_CERTIFICATE, error);
+}
+
 static struct admission_limits limits_of(const struct config *config)
 {
     return (struct admission_limits){.connections_max = config->connections_max,
@@ -321,7 +327,8 @@ lapse_result node_start(const struct config *config, struct node **out, struct l
     node->config = *config;
     CHECK(uv_loop_init(&node->loop) == 0);
     CHECK(pthread_mutex_init(&node->lock, NULL) == 0);
-    lapse_result result = certificates_open(&node->certificates, &node->loop, &node->config, on_renewed, node, error);
+    const struct certificates_handler handler = {.on_renewed = on_renewed, .on_checked = on_certificates_checked};
+    lapse_result result = certificates_open(&node->certificates, &node->loop, &node->config, handler, node, error);
     if (lapse_is_ok(result))
         result =
             core_open(&node->loop, &node->config, node->certificates.identity, &core_handler, node, &node->core, error);

@@ -156,22 +156,27 @@ void link_free(struct link *link)
         link_endpoint_unref(link->endpoints[i]);
     link_endpoint_unref(link->only);
     tls_identity_unref(link->identity);
+    tls_identity_unref(link->checked);
+    CHECK(pthread_mutex_destroy(&link->checked_lock) == 0);
     free(link);
 }
 
-lapse_result link_check_files(const struct link *link, struct lapse_error *error)
+static lapse_result renew_identity(const struct link *link, struct tls_identity **identity, struct lapse_error *error)
 {
-    struct tls_identity *identity = NULL;
-    struct tls_files files = {link->certificate, link->key, link->ca_file, NULL};
-    lapse_result result = tls_identity_load(&files, &identity, error);
-    tls_identity_unref(identity);
-    return result;
+    const struct tls_files files = {link->certificate, link->key, link->ca_file, NULL};
+    /* A guard's registration belongs to its principal. */
+    return tls_identity_renew(&files, link->confirms_nodes ? TLS_USE_FIXED_CLIENT : TLS_USE_CLIENT, identity, error);
 }
 
-static lapse_result identity_load(struct link *link, struct lapse_error *error)
+lapse_result link_check_files(struct link *link, bool *has_changed, struct lapse_error *error)
 {
-    struct tls_files files = {link->certificate, link->key, link->ca_file, NULL};
-    return tls_identity_renew(&files, &link->identity, error);
+    CHECK(pthread_mutex_lock(&link->checked_lock) == 0);
+    struct tls_identity *before = tls_identity_ref(link->checked);
+    lapse_result result = renew_identity(link, &link->checked, error);
+    *has_changed = link->checked != before;
+    CHECK(pthread_mutex_unlock(&link->checked_lock) == 0);
+    tls_identity_unref(before);
+    return result;
 }
 
 static lapse_result copy_settings(struct link *link, const struct lapse_client_options *options,
@@ -202,13 +207,15 @@ lapse_result link_new(const struct lapse_client_options *options, const struct l
                       struct link **out, struct lapse_error *error)
 {
     struct link *link = mem_calloc(1, sizeof *link);
+    CHECK(pthread_mutex_init(&link->checked_lock, NULL) == 0);
     lapse_result result = copy_settings(link, options, error);
     if (lapse_is_ok(result))
-        result = identity_load(link, error);
+        result = renew_identity(link, &link->identity, error);
     if (!lapse_is_ok(result)) {
         link_free(link);
         return result;
     }
+    link->checked = tls_identity_ref(link->identity);
     link->handler = *handler;
     link->arg = arg;
     link_members_load(link);
@@ -548,7 +555,7 @@ void link_refresh(struct link *link)
 {
     /* The files may be unreadable while they are replaced. Ignore that, because the previous identity may still be
      * valid. */
-    lapse_result reload = identity_load(link, NULL);
+    lapse_result reload = renew_identity(link, &link->identity, NULL);
     (void)reload;
 }
 

@@ -65,9 +65,10 @@ void link_start(struct link *link, uv_loop_t *loop);
 /* Closes all connections after failing their calls. on_closed follows from the loop. Call it only once. */
 void link_close(struct link *link);
 
-/* Checks that the current certificate files are usable. Returns an error such as UNAUTHENTICATED that names the file.
- * Any thread may call it between link_new and link_close. */
-lapse_result link_check_files(const struct link *link, struct lapse_error *error) LAPSE_MUST_USE;
+/* Checks the current certificate files, and fails like tls_identity_renew. Sets `*has_changed` if a new connection
+ * would differ since the previous call, which a new CRL causes even after a failure. Any thread may call it between
+ * link_new and link_close. */
+lapse_result link_check_files(struct link *link, bool *has_changed, struct lapse_error *error) LAPSE_MUST_USE;
 /* Sends all further calls over a new connection, after a certificate renewal. Running calls continue on the old
  * connection. */
 void link_renew(struct link *link);

@@ -109,6 +109,8 @@ struct link {
 
     char *certificate, *key, *ca_file, *server;
     struct tls_identity *identity;
+    struct tls_identity *checked; /* The identity of link_check_files, which runs on other threads. */
+    pthread_mutex_t checked_lock;
     bool stale;
     /* With the option `stale`, the first endpoint that responded. The link then uses no other endpoint. */
     struct endpoint *only;

@@ -334,6 +334,14 @@ groups:
           summary: This enforcement point's certificate expires in less than 30 days.
           runbook: docs/operations/alerts.md#lapsepointcertificateexpiring
 
+      - alert: LapseCertificateRejected
+        expr: lapse_certificate_rejected > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: This process has rejected its new certificate files. It may not work after a restart.
+          runbook: docs/operations/alerts.md#lapsecertificaterejected
+
       - alert: LapseLastOperatorDisabled
         expr: max by (cluster) (lapse_scim_last_operator_accounts) > 0
         for: 1m

@@ -78,6 +78,35 @@ lapse_result login_signer_load(const char *certificate, const char *key, struct 
     return result;
 }
 
+bool login_signer_has_issuer_in(const struct login_signer *signer, const struct buf *ca_file)
+{
+    X509 *ca;
+    bool is_found = false;
+    BIO *bio = pem_bio(ca_file);
+    while (!is_found && (ca = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
+        is_found = certificate_is_login_authority(ca) && X509_verify(signer->certificate, X509_get0_pubkey(ca)) == 1;
+        X509_free(ca);
+    }
+    BIO_free(bio);
+    ERR_clear_error();
+    return is_found;
+}
+
+bool login_signer_is_revoked_in(const struct login_signer *signer, const struct buf *ca_file)
+{
+    X509_CRL *list;
+    X509_REVOKED *entry;
+    bool is_revoked = false;
+    BIO *bio = pem_bio(ca_file);
+    while (!is_revoked && (list = PEM_read_bio_X509_CRL(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
+        is_revoked = X509_CRL_get0_by_cert(list, &entry, signer->certificate) == 1;
+        X509_CRL_free(list);
+    }
+    BIO_free(bio);
+    ERR_clear_error();
+    return is_revoked;
+}
+
 void login_signer_free(struct login_signer *signer)
 {
     if (signer == NULL)

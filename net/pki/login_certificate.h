@@ -22,6 +22,9 @@ struct login_signer;
  * with the file's name and the problem. The caller frees `*signer`. */
 lapse_result login_signer_load(const char *certificate, const char *key, struct login_signer **signer,
                                struct lapse_error *error) LAPSE_MUST_USE;
+/* Return whether a CA file contains the login CA that issued the signer, and whether it has a CRL that lists it. */
+bool login_signer_has_issuer_in(const struct login_signer *signer, const struct buf *ca_file);
+bool login_signer_is_revoked_in(const struct login_signer *signer, const struct buf *ca_file);
 void login_signer_free(struct login_signer *signer); /* Accepts NULL. */
 struct validity login_signer_validity(const struct login_signer *signer);
 /* Returns the ID of the node that the signer was issued for, or 0 if it names none. */

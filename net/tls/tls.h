@@ -34,10 +34,28 @@ struct tls_files {
  * problem. Any thread may call this function. */
 lapse_result tls_identity_load(const struct tls_files *files, struct tls_identity **identity,
                                struct lapse_error *error) LAPSE_MUST_USE;
+/* Checks the identity's certificate as a peer with the same CA file and deny list would: as a client and, with
+ * `is_server`, also as a server. Returns UNAUTHENTICATED with a message that begins with `path`. */
+lapse_result tls_identity_verify(const struct tls_identity *identity, bool is_server, const char *path,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+
+/* What a program needs from a renewed certificate. */
+enum tls_use {
+    TLS_USE_CLIENT,       /* A client certificate of any principal. */
+    TLS_USE_FIXED_CLIENT, /* A client certificate of the current principal. */
+    TLS_USE_SERVER,       /* A client and server certificate of the current principal. */
+};
 /* Replaces `*identity`, which may be NULL, if the files have changed since this function loaded it or a certificate in
  * them has expired. Unchanged files are not parsed again, because parsing costs more than a handshake. Callers with
- * identical files may share one identity. Fails like tls_identity_load and then leaves `*identity` unchanged. */
-lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
+ * identical files may share one identity. Any thread may call this function.
+ *
+ * A new certificate must suit `use`, be valid already, and pass tls_identity_verify. The last check is skipped if the
+ * current certificate's issuer is not trusted either, because a client needs only the CA of its servers.
+ *
+ * Fails like tls_identity_load and tls_identity_verify, or with FAILED_PRECONDITION for another principal. `*identity`
+ * then keeps its certificate, but may still be replaced: new CRLs and a new deny list always apply, and new CAs apply
+ * if they include the certificate's issuer. */
+lapse_result tls_identity_renew(const struct tls_files *files, enum tls_use use, struct tls_identity **identity,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 /* Any thread may acquire and release references. tls_identity_unref accepts NULL. */
 struct tls_identity *tls_identity_ref(struct tls_identity *identity);

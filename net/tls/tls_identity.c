@@ -159,10 +159,12 @@ static lapse_result load_authorities(struct tls_identity *identity, const char *
 {
     struct buf bytes;
     lapse_result result = pem_file_read(path, false, &bytes, error);
-    if (lapse_is_ok(result))
-        result = use_authorities(identity, &bytes, path, error);
-    if (lapse_is_ok(result))
-        result = load_crls(identity, &bytes, path, error);
+    if (lapse_is_ok(result)) {
+        /* Load the CRLs even if the certificates are unusable, because update_trust applies them. */
+        const lapse_result certificates = use_authorities(identity, &bytes, path, error);
+        const lapse_result crls = load_crls(identity, &bytes, path, lapse_is_ok(certificates) ? error : NULL);
+        result = lapse_is_ok(certificates) ? crls : certificates;
+    }
     buf_free(&bytes);
     return result;
 }
@@ -334,12 +336,17 @@ static SSL_CTX *new_context(struct tls_identity *identity)
     return context;
 }
 
+static struct tls_identity *new_identity(void)
+{
+    struct tls_identity *identity = mem_calloc(1, sizeof *identity);
+    atomic_init(&identity->refs, 1);
+    identity->context = new_context(identity);
+    return identity;
+}
+
 lapse_result tls_identity_load(const struct tls_files *files, struct tls_identity **identity, struct lapse_error *error)
 {
-    struct tls_identity *loaded = mem_calloc(1, sizeof *loaded);
-    atomic_init(&loaded->refs, 1);
-    loaded->context = new_context(loaded);
-
+    struct tls_identity *loaded = new_identity();
     lapse_result result = load_certificate(loaded->context, files->certificate, error);
     if (lapse_is_ok(result))
         result = check_own_certificate(loaded, files->certificate, error);
@@ -360,6 +367,11 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     return result;
 }
 
+/* --- Renewal ------------------------------------------------------------------------------------------------------ */
+
+/* The indexes of files_sha256. */
+enum { FILE_CERTIFICATE, FILE_KEY, FILE_CA, FILE_DENY_LIST, FILES };
+
 /* The identity that tls_identity_renew parsed last, or NULL once it has no references. The clients in a process usually
  * have the same certificate files and can share this identity. */
 static pthread_mutex_t newest_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -375,41 +387,153 @@ static bool is_current(const struct tls_identity *identity, const void *digests)
            (identity->authority.until_s == 0 || identity->authority.until_s * 1000 >= now_ms);
 }
 
-lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
-                                struct lapse_error *error)
+/* Hashes all files that can be read, and returns the first error. */
+static lapse_result hash_files(const struct tls_files *files, uint8_t digests[FILES][32], struct lapse_error *error)
 {
-    const char *const paths[] = {files->certificate, files->key, files->ca_file, files->deny_list};
-    uint8_t digests[ARRAY_LEN(paths)][32] = {{0}};
-    _Static_assert(sizeof digests == sizeof(*identity)->files_sha256, "each file needs a digest");
-    lapse_result result = lapse_ok();
-    for (size_t i = 0; i < ARRAY_LEN(paths) && paths[i] != NULL && lapse_is_ok(result); i++) {
+    const char *const paths[FILES] = {files->certificate, files->key, files->ca_file, files->deny_list};
+    lapse_result first = lapse_ok();
+    for (size_t i = 0; i < FILES && paths[i] != NULL; i++) {
         struct buf bytes;
-        result = pem_file_read(paths[i], paths[i] == files->key, &bytes, error);
+        const lapse_result result = pem_file_read(paths[i], i == FILE_KEY, &bytes, lapse_is_ok(first) ? error : NULL);
         CHECK(EVP_Digest(bytes.data, bytes.len, digests[i], NULL, EVP_sha256(), NULL) == 1);
         buf_wipe(&bytes);
+        first = lapse_is_ok(first) ? result : first;
     }
-    if (!lapse_is_ok(result) || is_current(*identity, digests))
-        return result;
-    struct tls_identity *loaded = NULL;
+    return first;
+}
+
+static lapse_result load_shared(const struct tls_files *files, const void *digests, struct tls_identity **loaded,
+                                struct lapse_error *error)
+{
     pthread_mutex_lock(&newest_lock);
-    if (is_current(newest, digests))
-        loaded = tls_identity_ref(newest);
+    *loaded = is_current(newest, digests) ? tls_identity_ref(newest) : NULL;
     pthread_mutex_unlock(&newest_lock);
-    if (loaded == NULL) {
-        /* If a file is replaced between hashing and parsing, its digest differs in the next call and it is parsed
-         * again. */
-        result = tls_identity_load(files, &loaded, error);
-        if (!lapse_is_ok(result))
-            return result;
-        memcpy(loaded->files_sha256, digests, sizeof digests);
-        pthread_mutex_lock(&newest_lock);
-        newest = loaded;
-        pthread_mutex_unlock(&newest_lock);
-    }
-    tls_identity_unref(*identity);
-    *identity = loaded;
+    if (*loaded != NULL)
+        return lapse_ok();
+    /* If a file is replaced between hashing and parsing, its digest differs in the next call and it is parsed again. */
+    lapse_result result = tls_identity_load(files, loaded, error);
+    if (!lapse_is_ok(result))
+        return result;
+    memcpy((*loaded)->files_sha256, digests, sizeof(*loaded)->files_sha256);
+    pthread_mutex_lock(&newest_lock);
+    newest = *loaded;
+    pthread_mutex_unlock(&newest_lock);
     return result;
 }
+
+/* Returns whether `next` has a certificate that is not valid yet, while the current one can still be used. A login
+ * certificate is exempt: a node has just issued it, so this machine's clock must be slow. */
+static bool is_premature(const struct tls_identity *current, const struct tls_identity *next)
+{
+    const int64_t now_s = tls_clock_latest_ms() / 1000;
+    return tls_identity_validity(next).from_s > now_s && tls_identity_validity(current).until_s > now_s &&
+           !tls_identity_same_certificate(current, next) &&
+           !tls_identity_revokes(next, SSL_CTX_get0_certificate(current->context)) &&
+           certificate_login_end(SSL_CTX_get0_certificate(next->context)) == 0;
+}
+
+static lapse_result check_successor(const struct tls_identity *current, const struct tls_identity *next,
+                                    enum tls_use use, const char *path, struct lapse_error *error)
+{
+    if (use != TLS_USE_CLIENT && strcmp(next->principal, current->principal) != 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s is the certificate of %s, but this process is %s; only a restart changes the principal",
+                          path, next->principal, current->principal);
+    if (is_premature(current, next))
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED,
+                          "the certificate %s is not valid yet; compare this machine's clock with the issuer's", path);
+    return tls_identity_trusts_own_issuer(current) ? tls_identity_verify(next, use == TLS_USE_SERVER, path, error)
+                                                   : lapse_ok();
+}
+
+/* Returns a new identity with the certificate, chain and key of `current`, which trusts nothing yet. */
+static struct tls_identity *copy_credentials(const struct tls_identity *current)
+{
+    STACK_OF(X509) *above = NULL;
+    struct tls_identity *copy = new_identity();
+    (void)SSL_CTX_get0_chain_certs(current->context, &above);
+    CHECK(SSL_CTX_use_cert_and_key(copy->context, SSL_CTX_get0_certificate(current->context),
+                                   SSL_CTX_get0_privatekey(current->context), above, 1) == 1);
+    (void)SSL_CTX_set_mode(copy->context, SSL_MODE_NO_AUTO_CHAIN);
+    memcpy(copy->principal, current->principal, sizeof copy->principal);
+    memcpy(copy->domain, current->domain, sizeof copy->domain);
+    return copy;
+}
+
+static void add_crls(struct tls_identity *identity, const STACK_OF(X509_CRL) * lists)
+{
+    for (int i = 0; i < sk_X509_CRL_num(lists); i++) {
+        X509_CRL *list = sk_X509_CRL_value(lists, i);
+        CHECK(X509_CRL_up_ref(list) == 1 && sk_X509_CRL_push(identity->revoked, list) > 0);
+    }
+}
+
+/* Returns a new identity with the credentials, CAs and CRLs of `current`, and also the CRLs in `more`. */
+static struct tls_identity *copy_with_crls(const struct tls_identity *current, const STACK_OF(X509_CRL) * more)
+{
+    struct tls_identity *copy = copy_credentials(current);
+    SSL_CTX_set1_cert_store(copy->context, SSL_CTX_get_cert_store(current->context));
+    copy->authority = current->authority;
+    copy->intermediates = X509_chain_up_ref(current->intermediates);
+    copy->revoked = sk_X509_CRL_new_null();
+    CHECK(copy->intermediates != NULL && copy->revoked != NULL);
+    add_crls(copy, current->revoked);
+    add_crls(copy, more);
+    return copy;
+}
+
+static void add_denied_of(struct tls_identity *identity, const struct tls_identity *other)
+{
+    for (size_t i = 0; i < other->denied_count; i++)
+        CHECK(lapse_is_ok(add_denied(identity, slice_str(other->denied[i]), "", 0, NULL)));
+    if (identity->denied_count > 0)
+        qsort(identity->denied, identity->denied_count, sizeof *identity->denied, compare_entries);
+}
+
+/* Returns a new identity with the certificate of `current`, and as much of the CA file and the deny list as is usable.
+ * An unusable file can add revocations, but removes none. */
+static struct tls_identity *update_trust(const struct tls_identity *current, const struct tls_files *files)
+{
+    struct tls_identity *next = copy_credentials(current);
+    if (!lapse_is_ok(load_authorities(next, files->ca_file, NULL)) ||
+        (tls_identity_trusts_own_issuer(current) && !tls_identity_trusts_own_issuer(next))) {
+        struct tls_identity *rejected = next;
+        next = copy_with_crls(current, rejected->revoked);
+        tls_identity_unref(rejected);
+    }
+    if (!lapse_is_ok(load_deny_list(next, files->deny_list, NULL)))
+        add_denied_of(next, current);
+    ERR_clear_error();
+    return next;
+}
+
+lapse_result tls_identity_renew(const struct tls_files *files, enum tls_use use, struct tls_identity **identity,
+                                struct lapse_error *error)
+{
+    uint8_t digests[FILES][32] = {{0}};
+    const size_t trust_size = (FILES - FILE_CA) * sizeof digests[0];
+    struct tls_identity *current = *identity, *next = NULL;
+    _Static_assert(sizeof digests == sizeof current->files_sha256, "each file needs a digest");
+    lapse_result result = hash_files(files, digests, error);
+    if (lapse_is_ok(result) && is_current(current, digests))
+        return result;
+    if (lapse_is_ok(result))
+        result = load_shared(files, digests, &next, error);
+    if (lapse_is_ok(result) && current != NULL)
+        result = check_successor(current, next, use, files->certificate, error);
+    if (!lapse_is_ok(result)) {
+        tls_identity_unref(next);
+        if (current == NULL || memcmp(current->files_sha256 + FILE_CA, digests + FILE_CA, trust_size) == 0)
+            return result;
+        next = update_trust(current, files);
+        memcpy(next->files_sha256 + FILE_CA, digests + FILE_CA, trust_size);
+    }
+    tls_identity_unref(current);
+    *identity = next;
+    return result;
+}
+
+/* --- References and properties ------------------------------------------------------------------------------------ */
 
 struct tls_identity *tls_identity_ref(struct tls_identity *identity)
 {

@@ -36,7 +36,8 @@ struct tls_identity {
     STACK_OF(X509_CRL) * revoked; /* The CRLs in the CA file. */
     /* The certificates of the CA file that are not trust anchors. They only complete chains. */
     STACK_OF(X509) * intermediates;
-    uint8_t files_sha256[4][32]; /* Digests of the files if tls_identity_renew loaded them, and otherwise zero. */
+    /* Digests of the files that tls_identity_renew has loaded, in the order of struct tls_files, and otherwise zero. */
+    uint8_t files_sha256[4][32];
 };
 
 struct tls_settings {
@@ -275,6 +276,10 @@ void tls_dial_timed_out(struct tls_stream *stream);
  * tls_set_latest and from the notBefore time of this process's certificate. */
 int64_t tls_latest_ms(void);
 void tls_set_own_not_before(int64_t begins_ms);
+/* Like tls_latest_ms, but infers nothing from this process's own certificate. */
+int64_t tls_clock_latest_ms(void);
+/* Returns whether the identity's certificate has a chain to one of its own trust anchors, at any time. */
+bool tls_identity_trusts_own_issuer(const struct tls_identity *identity);
 
 /* tls_verify.c */
 int tls_verify_certificate(X509_STORE_CTX *store, void *identity);

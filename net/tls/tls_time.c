@@ -32,13 +32,16 @@ void tls_set_own_not_before(int64_t begins_ms)
     atomic_store_explicit(&own_not_before_ms, begins_ms, memory_order_relaxed);
 }
 
+int64_t tls_clock_latest_ms(void)
+{
+    int64_t now_ms = tls_time_ms(), offset_ms = atomic_load_explicit(&latest_offset_ms, memory_order_relaxed);
+    return offset_ms != UNKNOWN && clock_boot_ms() + offset_ms > now_ms ? clock_boot_ms() + offset_ms : now_ms;
+}
+
 int64_t tls_latest_ms(void)
 {
-    int64_t now_ms = tls_time_ms(), latest_ms = now_ms;
-    int64_t offset_ms = atomic_load_explicit(&latest_offset_ms, memory_order_relaxed);
+    int64_t now_ms = tls_time_ms(), latest_ms = tls_clock_latest_ms();
     int64_t own_ms = atomic_load_explicit(&own_not_before_ms, memory_order_relaxed);
-    if (offset_ms != UNKNOWN && clock_boot_ms() + offset_ms > latest_ms)
-        latest_ms = clock_boot_ms() + offset_ms;
     /* This process's own certificate is not valid yet. Certificates are not issued for the future, so the clock must be
      * slow. Allow one more day, because the peers' certificates may have been issued later on the same day. */
     if (own_ms > now_ms && own_ms + DAY_MS > latest_ms)

@@ -399,3 +399,56 @@ bool tls_stream_still_valid(const struct stream *stream, const struct tls_identi
     ERR_clear_error();
     return valid;
 }
+
+/* --- The identity's own certificate ------------------------------------------------------------------------------- */
+
+/* Returns a context, which the caller frees, for verifying the chain that `identity` presents. */
+static X509_STORE_CTX *begin_own_verification(const struct tls_identity *identity)
+{
+    STACK_OF(X509) *above = NULL;
+    X509_STORE_CTX *store = X509_STORE_CTX_new();
+    (void)SSL_CTX_get0_chain_certs(identity->context, &above);
+    CHECK(store != NULL && X509_STORE_CTX_init(store, SSL_CTX_get_cert_store(identity->context),
+                                               SSL_CTX_get0_certificate(identity->context), above) == 1);
+    X509_STORE_CTX_set_depth(store, LIMIT_TLS_CHAIN_DEPTH);
+    return store;
+}
+
+bool tls_identity_trusts_own_issuer(const struct tls_identity *identity)
+{
+    X509_STORE_CTX *store = begin_own_verification(identity);
+    /* OpenSSL builds the chain before it checks any time, so an expiry implies that the issuer was found. */
+    const bool is_trusted =
+        verify_chain(store, identity, tls_time_ms() / 1000) || !is_untrusted_issuer(X509_STORE_CTX_get_error(store));
+    X509_STORE_CTX_free(store);
+    ERR_clear_error();
+    return is_trusted;
+}
+
+static lapse_result verify_own(const struct tls_identity *identity, bool server, struct lapse_error *error)
+{
+    struct stream_peer peer = {.address = ""};
+    lapse_result result;
+    X509_STORE_CTX *store = begin_own_verification(identity);
+    CHECK(X509_STORE_CTX_set_default(store, server ? "ssl_server" : "ssl_client") == 1);
+    if (verify_chain(store, identity, tls_time_ms() / 1000))
+        result = check_chain(identity, X509_STORE_CTX_get0_chain(store), server, &peer, error);
+    else if (is_untrusted_issuer(X509_STORE_CTX_get_error(store)))
+        result = lapse_fail(error, LAPSE_UNAUTHENTICATED,
+                            ": the certificate's issuer is not in the CA file; add it there on all machines first");
+    else
+        result = explain_chain(X509_STORE_CTX_get_error(store), "", error);
+    X509_STORE_CTX_free(store);
+    ERR_clear_error();
+    return result;
+}
+
+lapse_result tls_identity_verify(const struct tls_identity *identity, bool is_server, const char *path,
+                                 struct lapse_error *error)
+{
+    struct lapse_error cause; /* Its message begins with an empty address, because a path does not fit there. */
+    if (lapse_is_ok(verify_own(identity, false, &cause)) &&
+        (!is_server || lapse_is_ok(verify_own(identity, true, &cause))))
+        return lapse_ok();
+    return lapse_fail(error, cause.code, "%s%s", path, cause.message);
+}

@@ -83,6 +83,9 @@ void core_issuer_tried(struct core_call *call, const char *fault);
  * runs. */
 void core_set_login_certificates(struct core *core, struct validity signer, struct validity shown);
 void core_set_scim_certificate(struct core *core, struct validity shown);
+enum core_certificate { CORE_NODE_CERTIFICATE, CORE_LOGIN_CERTIFICATES, CORE_SCIM_CERTIFICATE, CORE_CERTIFICATES };
+/* Records why changed certificate files were rejected, for the metrics and the status. "" clears the error. */
+void core_set_reload_error(struct core *core, enum core_certificate which, const char *error);
 /* Called on the core loop, on registration and whenever the store's SCIM clients may have changed. Registering NULL
  * removes the callback. */
 typedef void (*core_scim_clients_cb)(void *arg, const struct store *store);

@@ -24,6 +24,20 @@ void core_set_scim_certificate(struct core *core, struct validity shown)
     core->scim_shown = shown;
 }
 
+const char *core_reload_error(const struct core *core)
+{
+    for (size_t i = 0; i < CORE_CERTIFICATES; i++)
+        if (core->reload_errors[i][0] != '\0')
+            return core->reload_errors[i];
+    return NULL;
+}
+
+void core_set_reload_error(struct core *core, enum core_certificate which, const char *error)
+{
+    (void)snprintf(core->reload_errors[which], sizeof core->reload_errors[which], "%s", error);
+    metric_set(METRIC_CERTIFICATE_REJECTED, core_reload_error(core) != NULL);
+}
+
 /* Returns the shortest remaining validity among the certificates of this node and, if enabled, its login and SCIM
  * ports. */
 static int64_t soonest_left_s(const struct core *core, struct validity own)

@@ -174,6 +174,11 @@ void core_cluster_status(struct core_call *call)
     if (why != NULL)
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
                        "enforcement points at node %" PRIu64 " deny all access: %s", call->core->config.node_id, why);
+    const char *rejected = core_reload_error(call->core);
+    if (rejected != NULL && (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
+        (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
+                       "node %" PRIu64 " has rejected its certificate files: %.256s", call->core->config.node_id,
+                       rejected);
     struct store_counts counts;
     store_counts(core_call_store(call), &counts);
     if (counts.objects[OBJECT_POLICY] == 0 && (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)

@@ -48,7 +48,8 @@ struct core {
     /* Validity periods of the login port's signing certificate and server certificate. */
     struct validity login_signer, login_shown;
     struct validity scim_shown;
-    core_scim_clients_cb on_scim_clients; /* NULL if there is no SCIM port. */
+    char reload_errors[CORE_CERTIFICATES][LAPSE_ERROR_MESSAGE_SIZE]; /* See core_set_reload_error. */
+    core_scim_clients_cb on_scim_clients;                            /* NULL if there is no SCIM port. */
     void *on_scim_clients_arg;
     core_issuer_trial try_issuer; /* The callback that core_on_try_issuer has set, or NULL. */
     void *try_issuer_arg;
@@ -344,6 +345,8 @@ void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms
 
 /* core_certificates.c: warns about certificates that expire soon, and updates the metrics of remaining validity. */
 void core_certificates_check(struct core *core);
+/* Returns the first error that core_set_reload_error has recorded, or NULL. */
+const char *core_reload_error(const struct core *core);
 
 /* State of a store visitor that fills one page of a list. */
 struct core_page {

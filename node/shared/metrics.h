@@ -140,6 +140,8 @@
     X(METRIC_PEERS_UP, gauge, "lapse_peers_up", "Number of peers to which this node has an outgoing connection")       \
     X(METRIC_CERTIFICATE_LEFT_S, gauge, "lapse_certificate_remaining_seconds",                                         \
       "Time until the first of this node's certificates expires, including the login port's")                          \
+    X(METRIC_CERTIFICATE_REJECTED, gauge, "lapse_certificate_rejected",                                                \
+      "1 if the certificate files were rejected, and the previous certificate remains in use")                         \
     X(METRIC_CA_LEFT_S, gauge, "lapse_ca_certificate_remaining_seconds",                                               \
       "Time until the first trusted CA certificate expires")                                                           \
     X(METRIC_NODES_LEFT_S, gauge, "lapse_node_certificates_remaining_seconds",                                         \

@@ -112,6 +112,7 @@ static void free_relay(struct relay *relay)
 {
     CHECK(uv_run(&relay->loop, UV_RUN_DEFAULT) == 0);
     CHECK(uv_loop_close(&relay->loop) == 0);
+    tls_identity_unref(relay->shared.identity);
     free(relay);
 }
 

@@ -153,23 +153,30 @@ static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
 static const struct stream_handler proxy_handler = {
     .on_open = on_proxy_open, .on_data = on_proxy_data, .on_drain = on_proxy_drain, .on_close = on_proxy_close};
 
+/* Renews the relay's identity. Rejected files are an error only if no earlier certificate is still valid. */
+static lapse_result renew_identity(struct relay_shared *shared, struct lapse_error *error)
+{
+    lapse_result result = tls_identity_renew(&shared->options->files, TLS_USE_CLIENT, &shared->identity, error);
+    return shared->identity != NULL && tls_identity_validity(shared->identity).until_s * 1000 >= tls_time_ms()
+               ? lapse_ok()
+               : result;
+}
+
 static lapse_result dial_one(struct relay_connection *connection, const struct lapse_point_address *proxy,
                              struct lapse_error *error)
 {
     char host[LINK_ENDPOINT_SIZE];
     uint16_t port = 0;
-    struct tls_identity *identity;
+    struct relay_shared *shared = connection->shared;
     const struct tls_options options = {
         .alpn = "postgresql", .connect_timeout_ms = CONNECT_TIMEOUT_MS, .stall_timeout_ms = RELAY_STALL_MS};
     lapse_result result = link_endpoint_parse(slice_str(proxy->address + strlen(SCHEME)), host, &port, error);
     if (lapse_is_ok(result))
-        result = tls_identity_load(&connection->shared->options->files, &identity, error);
+        result = renew_identity(shared, error);
     if (!lapse_is_ok(result))
         return result;
-    result = tls_connect(connection->shared->loop, host, port, proxy->principal, identity, &options, proxy_handler,
-                         connection, &connection->proxy, error);
-    tls_identity_unref(identity);
-    return result;
+    return tls_connect(shared->loop, host, port, proxy->principal, shared->identity, &options, proxy_handler,
+                       connection, &connection->proxy, error);
 }
 
 static void dial_proxy(struct relay_connection *connection)

@@ -23,6 +23,7 @@ struct relay_shared {
     TAILQ_HEAD(relay_connections, relay_connection) connections;
     const struct relay_options *options;
     uv_loop_t *loop;
+    struct tls_identity *identity;     /* NULL before the first connection to a proxy. */
     char account[LIMIT_PRINCIPAL + 1]; /* Name of the local user account that runs the relay. */
     /* Timer that retries the connections in RELAY_BEHIND, whose proxy had not received the grant yet. */
     uv_timer_t again;

@@ -10,17 +10,10 @@
 
 /* ---- The page */
 
-/* Reads the certificate on every call, because it may have been renewed or damaged in the meantime. */
-static double certificate_left_s(const struct point_config *config)
+static double certificate_left_s(const struct point *point)
 {
-    struct tls_identity *identity = NULL;
-    struct lapse_error error;
-    const struct tls_files files = {.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
-    if (!lapse_is_ok(tls_identity_load(&files, &identity, &error)))
-        return 0;
-    double left_s = (double)tls_identity_validity(identity).until_s - (double)tls_time_ms() / 1000;
-    tls_identity_unref(identity);
-    return left_s;
+    const double left_s = (double)point->certificate_expiry_s - (double)tls_time_ms() / 1000;
+    return left_s > 0 ? left_s : 0;
 }
 
 static double to_seconds(int64_t ms)
@@ -61,8 +54,11 @@ static lapse_result render_metrics(void *arg, struct buf *out)
         {"lapse_guard_registrations_total", "counter", "Times that this enforcement point registered with the cluster",
          (double)status.registrations},
         {"lapse_guard_certificate_remaining_seconds", "gauge",
-         "Time until this enforcement point's certificate expires; 0 if it has expired or is unusable",
-         certificate_left_s(point->config)},
+         "Time until the certificate that this enforcement point uses expires; 0 if it has expired",
+         certificate_left_s(point)},
+        {"lapse_certificate_rejected", "gauge",
+         "1 if the certificate files were rejected, and the previous certificate remains in use",
+         point->is_certificate_rejected},
         {"lapse_guard_machine_paused_seconds_total", "counter",
          "Total detected time for which a hypervisor paused this machine and its clock",
          (double)clock_paused_us() / 1e6},

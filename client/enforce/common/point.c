@@ -105,17 +105,37 @@ static lapse_result open_guard(struct point *point, struct lapse_guard_options o
 
 /* ---- The loop */
 
+static struct tls_files get_certificate_files(const struct point_config *config)
+{
+    return (struct tls_files){.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
+}
+
+/* Renews point->identity. Without an earlier identity, it leaves errors to the guard, which reads the same files. */
+static lapse_result renew_identity(struct point *point, struct lapse_error *error)
+{
+    const struct tls_files files = get_certificate_files(point->config);
+    lapse_result result = tls_identity_renew(&files, point->certificate_use, &point->identity, error);
+    if (point->identity == NULL)
+        return lapse_ok();
+    point->certificate_expiry_s = tls_identity_validity(point->identity).until_s;
+    return result;
+}
+
 static bool read_certificate(void *arg, bool again)
 {
     struct point *point = arg;
     struct lapse_error error;
-    bool usable = lapse_is_ok(lapse_guard_reload(point->guard, &error));
+    bool usable = lapse_is_ok(renew_identity(point, &error));
+    if (!usable && again)
+        return false; /* The first attempt has applied the usable parts of these files. */
+    usable = lapse_is_ok(lapse_guard_reload(point->guard, usable ? &error : NULL)) && usable;
+    if (point->callbacks.renewed != NULL && point->identity != NULL)
+        point->callbacks.renewed(point);
+    point->is_certificate_rejected = !usable;
     if (usable)
         log_info("certificate reloaded");
     else if (!again)
         log_error("cannot reload the certificate; the current one remains in use", LOG_STR("error", error.message));
-    if (point->callbacks.renewed != NULL)
-        point->callbacks.renewed(point);
     return usable;
 }
 
@@ -196,9 +216,11 @@ lapse_result point_begin(struct point *point, const struct point_options *option
 {
     static const int signals[] = {SIGTERM, SIGINT, SIGHUP};
     const struct point_config *config = options->config;
-    const struct tls_files files = {.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
-    *point =
-        (struct point){.config = config, .callbacks = options->callbacks, .guard_progress.run = record_guard_progress};
+    const struct tls_files files = get_certificate_files(config);
+    *point = (struct point){.config = config,
+                            .callbacks = options->callbacks,
+                            .certificate_use = options->serves_tls ? TLS_USE_SERVER : TLS_USE_FIXED_CLIENT,
+                            .guard_progress.run = record_guard_progress};
     CHECK(uv_loop_init(&point->loop) == 0);
     /* Handle signals first, so that a point that is stopped during startup also deregisters. */
     for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
@@ -218,6 +240,8 @@ lapse_result point_begin(struct point *point, const struct point_options *option
         (void)unlink(config->guard_membership_file);
         (void)unlink(config->client_membership_file);
     }
+    if (lapse_is_ok(result))
+        result = renew_identity(point, error);
     if (lapse_is_ok(result))
         result = open_guard(point, options->guard, options->is_confined, error);
     if (lapse_is_ok(result)) {
@@ -260,4 +284,5 @@ void point_end(struct point *point)
     CHECK(uv_loop_close(&point->loop) == 0);
     lapse_guard_close(point->guard);
     history_file_free(point->history);
+    tls_identity_unref(point->identity);
 }

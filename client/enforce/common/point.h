@@ -30,8 +30,8 @@ struct point_callbacks {
     /* Reloads the configuration on SIGHUP. Appends the names of changed settings to `changed`, and of settings that
      * require a restart to `held`. On failure, nothing has changed. */
     lapse_result (*reload)(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error);
-    /* Called after the guard has reloaded the certificate files, so that their other users can reload too. May be
-     * NULL. */
+    /* Called after the certificate files have changed, so that their other users can reconnect or switch to the
+     * point's `identity`. May be NULL. */
     void (*renewed)(struct point *point);
     /* Called on every SIGTERM or SIGINT. */
     void (*stop)(struct point *point, int signal);
@@ -47,6 +47,7 @@ struct point_options {
     const struct point_config *config; /* Borrowed until point_end. */
     /* Rename the saved history files and accept the cluster's current history (history_file.h). */
     bool accept_new_history;
+    bool serves_tls;  /* The program presents its certificate to clients, so a renewed one must be valid for servers. */
     bool is_confined; /* The point's work cannot outlive its container (lapse.v1.Registration.confined). */
     /* The guard's scope, address, locations and session options. Its `max_work_ms` applies if the configuration does
      * not set point.max-work-ms. The other options come from `config`. */
@@ -64,6 +65,11 @@ struct point {
     struct metrics_port metrics;
     struct catalog_sender catalog;
     struct tls_watch certificate;
+    enum tls_use certificate_use;
+    struct tls_identity *identity; /* The last usable certificate and the newest CRLs; NULL if none was readable. */
+    /* The state of `identity`, for the metrics thread. */
+    _Atomic(int64_t) certificate_expiry_s;
+    _Atomic(bool) is_certificate_rejected;
     uv_loop_t loop;
     uv_signal_t signals[3];
     uv_timer_t timer;

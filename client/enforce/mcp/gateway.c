@@ -181,7 +181,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
 static void on_renewed(struct point *point)
 {
     mcp_access_renewed(gateway_of(point)->access);
-    http_front_renewed(gateway_of(point)->http_front);
+    http_front_renewed(gateway_of(point)->http_front, point->identity);
 }
 
 /* --- Startup ------------------------------------------------------------------------------------------------------ */
@@ -242,6 +242,7 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
     const struct point_options options = {
         .config = &gateway->config->point,
         .accept_new_history = accept_new_history,
+        .serves_tls = strncmp(gateway->config->listen, "https:", 6) == 0,
         .is_confined = !has_url,
         .guard = {.scope = (const char *const[]){below},
                   .n_scope = 1,

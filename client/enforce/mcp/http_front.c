@@ -661,15 +661,13 @@ static lapse_result load_identity(const struct point_config *config, struct tls_
     return tls_identity_load(&files, identity, error);
 }
 
-void http_front_renewed(struct http_front *front)
+void http_front_renewed(struct http_front *front, struct tls_identity *identity)
 {
-    struct tls_identity *fresh = NULL;
-    struct lapse_error error;
-    if (front == NULL || front->tls == NULL || !lapse_is_ok(load_identity(&front->config->point, &fresh, &error)))
-        return; /* The guard's reload has logged the error. */
-    tls_listener_set_identity(front->tls, fresh);
+    if (front == NULL || front->tls == NULL || identity == front->identity)
+        return;
+    tls_listener_set_identity(front->tls, identity);
     tls_identity_unref(front->identity);
-    front->identity = fresh;
+    front->identity = tls_identity_ref(identity);
     front->identity_number++;
 }
 

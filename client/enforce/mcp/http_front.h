@@ -8,6 +8,7 @@
 
 #include "client/enforce/mcp/config.h"
 #include "client/enforce/mcp/core.h"
+#include "net/tls/tls.h"
 
 struct http_front;
 
@@ -20,8 +21,8 @@ lapse_result http_front_open(uv_loop_t *loop, const struct mcp_config *config, s
 
 /* Call it about once a second. */
 void http_front_tick(struct http_front *front);
-/* Reloads the certificate files. Connections whose certificates are no longer accepted are closed. */
-void http_front_renewed(struct http_front *front);
+/* Switches to `identity`, which is borrowed. Connections whose certificates are no longer accepted are closed. */
+void http_front_renewed(struct http_front *front, struct tls_identity *identity);
 /* Stops accepting new calls. Returns the number of calls that AI agents are still waiting for. */
 uint32_t http_front_drain(struct http_front *front);
 /* Closes the sessions immediately, and the connections after their final responses. The loop frees the front end. */

@@ -35,9 +35,10 @@ struct prober {
     /* All targets share one client. With a client for each, their TLS handshakes after a node failure could overload
      * the other nodes. `lock` protects its creation. */
     struct lapse_client *client;
-    char principal[LIMIT_PRINCIPAL + 1]; /* The principal with which `client` was created. */
-    struct tls_identity *identity;       /* The certificate that was loaded last. Protected by `lock`. */
-    FILE *out;                           /* The output of probe_once(). */
+    char principal[LIMIT_PRINCIPAL + 1];   /* The principal with which `client` was created. */
+    struct tls_identity *identity;         /* The certificate that was loaded last. Protected by `lock`. */
+    _Atomic(bool) is_certificate_rejected; /* `identity` is older than the files. */
+    FILE *out;                             /* The output of probe_once(). */
 };
 
 /* The state of one target. */
@@ -103,15 +104,29 @@ static void end_turn(struct prober *prober, struct turn *turn)
     CHECK(pthread_mutex_unlock(&prober->lock) == 0);
 }
 
+/* Renews `prober->identity`. Rejected files are an error only if no earlier certificate is still valid. */
+static lapse_result renew_identity(struct prober *prober, const struct tls_files *files, struct lapse_error *error)
+{
+    lapse_result result = tls_identity_renew(files, TLS_USE_CLIENT, &prober->identity, error);
+    const bool was_rejected = prober->is_certificate_rejected;
+    prober->is_certificate_rejected = !lapse_is_ok(result);
+    if (lapse_is_ok(result) || prober->client == NULL ||
+        tls_identity_validity(prober->identity).until_s * 1000 < tls_time_ms())
+        return result;
+    if (!was_rejected)
+        log_error("cannot reload the certificate; the current one remains in use", LOG_STR("error", error->message));
+    return lapse_ok();
+}
+
 /* Creates `prober->client` if it does not exist yet, and reconnects it if the certificate or the CA file has changed.
- * Fails if the certificate is unusable, or if it now names another principal. */
+ * Fails if there is no usable certificate, or if it now names another principal. */
 static lapse_result ensure_client(struct prober *prober, struct lapse_error *error)
 {
     const struct lapse_client_options options = point_client_options(&prober->config->cluster);
     const struct tls_files files = {.certificate = options.certificate, .key = options.key, .ca_file = options.ca_file};
     CHECK(pthread_mutex_lock(&prober->lock) == 0);
     struct tls_identity *previous = prober->identity != NULL ? tls_identity_ref(prober->identity) : NULL;
-    lapse_result result = tls_identity_renew(&files, &prober->identity, error);
+    lapse_result result = renew_identity(prober, &files, error);
     if (lapse_is_ok(result)) {
         const char *principal = tls_identity_principal(prober->identity);
         if (prober->client == NULL) {
@@ -281,6 +296,9 @@ static lapse_result render_metrics(void *arg, struct buf *out)
     const struct prober *prober = arg;
     struct exposition page = exposition_begin(out);
     probe_counters_write(prober->config, prober->counters, &page);
+    exposition_number(&page, "lapse_certificate_rejected", "gauge",
+                      "1 if the certificate files were rejected, and the previous certificate remains in use",
+                      prober->is_certificate_rejected);
     exposition_process(&page, lapse_version());
     return exposition_end(&page);
 }

@@ -539,10 +539,11 @@ static void run_reload(struct client_task *task)
 
 lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *error)
 {
+    bool has_changed = false;
     lapse_result result = guard_may_call(guard, false, error);
     if (lapse_is_ok(result))
-        result = link_check_files(guard->client->link, error);
-    if (lapse_is_ok(result))
+        result = link_check_files(guard->client->link, &has_changed, error);
+    if (lapse_is_ok(result) || has_changed)
         (void)client_post(guard->client, &guard->reload_task);
     return result;
 }

@@ -213,7 +213,9 @@ void lapse_guard_close(struct lapse_guard *guard);
 /* Reads the certificate, key and CA file again, and reconnects with them. Checks continue under the current lease. The
  * guard also reads the files for every new connection, but only this function reports at once whether they are usable.
  *
- * Errors: as for lapse_guard_open, with the name of the file. The guard is then unchanged. */
+ * Errors: as for lapse_guard_open, with the name of the file. UNAUTHENTICATED also if the CA file rejects the new
+ * certificate, and FAILED_PRECONDITION if that names another principal. The guard then keeps its certificate, but
+ * applies new revocation lists. */
 lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Blocks until the guard is DECIDING. A `timeout_ms` of 0 does not wait.

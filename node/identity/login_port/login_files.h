@@ -1,5 +1,4 @@
-/* The login port's signing certificate, its server certificate, and the CA certificates that it sends to clients. They
- * are loaded together, and none is used unless all are valid. */
+/* The login port's signing certificate, its server certificate, and the CA certificates that it sends to clients. */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_PORT_LOGIN_FILES_H
 #define LAPSE_NODE_IDENTITY_LOGIN_PORT_LOGIN_FILES_H
 
@@ -18,10 +17,14 @@ struct login_files {
 /* Return the files to watch. The results point into `config`. */
 struct tls_files login_files_shown(const struct config *config);
 struct tls_files login_files_signing(const struct config *config);
-/* Reads the files. Fails with INVALID_ARGUMENT or UNAUTHENTICATED and the file's name. Call login_files_free even after
- * a failure. */
-lapse_result login_files_read(const struct config *config, struct login_files *files,
+/* Reads the files, and leaves each unusable member of `files` empty. With `validates`, a certificate that clients would
+ * reject is unusable, too. Returns the first error: INVALID_ARGUMENT or UNAUTHENTICATED, with the file's name. Call
+ * login_files_free even after a failure. */
+lapse_result login_files_read(const struct config *config, bool validates, struct login_files *files,
                               struct lapse_error *error) LAPSE_MUST_USE;
+/* Like login_files_read, but reads only the server certificate of the login port or the SCIM port. */
+lapse_result login_files_read_server(const struct config *config, const struct tls_files *files, bool validates,
+                                     struct https_certificate *certificate, struct lapse_error *error) LAPSE_MUST_USE;
 void login_files_free(struct login_files *files);
 
 #endif

@@ -335,7 +335,7 @@ lapse_result login_port_check(const struct config *config, struct lapse_error *e
     struct login_files files;
     struct oidc_config issuers = {0};
     struct network_list load_balancers;
-    lapse_result result = login_files_read(config, &files, error);
+    lapse_result result = login_files_read(config, true, &files, error);
     if (lapse_is_ok(result))
         result = read_issuers(config, &issuers, error);
     if (lapse_is_ok(result))
@@ -345,29 +345,37 @@ lapse_result login_port_check(const struct config *config, struct lapse_error *e
     return result;
 }
 
-static lapse_result renew_files(struct login_port *port, struct lapse_error *error)
+/* Uses each file that is usable, so that a rejected certificate does not keep a new CRL from users who log in. */
+static lapse_result renew_files(struct login_port *port, bool validates, struct lapse_error *error)
 {
-    struct login_files fresh, old;
-    lapse_result result = login_files_read(port->config, &fresh, error);
-    if (!lapse_is_ok(result)) {
-        login_files_free(&fresh);
-        return result;
+    struct login_files fresh;
+    lapse_result result = login_files_read(port->config, validates, &fresh, error);
+    if (fresh.shown.credentials != NULL) {
+        port->files.shown.validity = fresh.shown.validity;
+        https_show(&port->https, &fresh.shown);
     }
-    core_set_login_certificates(port->core, login_signer_validity(fresh.signer), fresh.shown.validity);
-    https_show(&port->https, &fresh.shown);
-    https_certificate_free(&fresh.shown);
     CHECK(pthread_mutex_lock(&port->lock) == 0);
-    old = port->files;
-    port->files = fresh;
+    const struct login_files old = port->files;
+    if (fresh.signer != NULL) {
+        port->files.signer = fresh.signer;
+        fresh.signer = old.signer;
+    }
+    if (!validates || login_signer_has_issuer_in(port->files.signer, &fresh.ca_certificates)) {
+        port->files.ca_certificates = fresh.ca_certificates;
+        fresh.ca_certificates = old.ca_certificates;
+    }
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
-    login_files_free(&old);
+    login_files_free(&fresh);
+    if (port->files.signer != NULL)
+        core_set_login_certificates(port->core, login_signer_validity(port->files.signer), port->files.shown.validity);
+    core_set_reload_error(port->core, CORE_LOGIN_CERTIFICATES, lapse_is_ok(result) ? "" : error->message);
     return result;
 }
 
 static bool on_files_changed(void *arg, bool again)
 {
     struct lapse_error error;
-    bool usable = lapse_is_ok(renew_files(arg, &error));
+    bool usable = lapse_is_ok(renew_files(arg, true, &error));
     if (usable)
         log_info("login port certificates reloaded");
     else if (!again)
@@ -420,7 +428,11 @@ lapse_result login_port_start(uv_loop_t *loop, const struct config *config, stru
     const struct tls_files shown = login_files_shown(port->config), signing = login_files_signing(port->config);
     tls_watch_start(&port->shown, loop, &shown, on_files_changed, port);
     tls_watch_start(&port->signing, loop, &signing, on_files_changed, port);
-    lapse_result result = renew_files(port, error);
+    /* A certificate that clients would reject only raises the alert, because the node is useful without logins. */
+    struct lapse_error rejected;
+    lapse_result result = renew_files(port, false, error);
+    if (lapse_is_ok(result) && !lapse_is_ok(renew_files(port, true, &rejected)))
+        log_error("logins at this node will fail", LOG_STR("error", rejected.message));
     if (lapse_is_ok(result))
         result = read_issuers(config, &port->oidc_config, error);
     if (lapse_is_ok(result))

@@ -331,16 +331,16 @@ lapse_result scim_port_check(const struct config *config, struct lapse_error *er
 {
     const struct tls_files files = files_of(config);
     struct https_certificate certificate;
-    lapse_result result = https_certificate_read(&files, &certificate, error);
+    lapse_result result = login_files_read_server(config, &files, true, &certificate, error);
     https_certificate_free(&certificate);
     return result;
 }
 
-static lapse_result renew_certificate(struct scim_port *port, struct lapse_error *error)
+static lapse_result renew_certificate(struct scim_port *port, bool validates, struct lapse_error *error)
 {
     const struct tls_files files = files_of(port->config);
     struct https_certificate certificate;
-    lapse_result result = https_certificate_read(&files, &certificate, error);
+    lapse_result result = login_files_read_server(port->config, &files, validates, &certificate, error);
     if (lapse_is_ok(result)) {
         core_set_scim_certificate(port->core, certificate.validity);
         https_show(&port->https, &certificate);
@@ -352,7 +352,9 @@ static lapse_result renew_certificate(struct scim_port *port, struct lapse_error
 static bool on_files_changed(void *arg, bool again)
 {
     struct lapse_error error;
-    bool usable = lapse_is_ok(renew_certificate(arg, &error));
+    struct scim_port *port = arg;
+    bool usable = lapse_is_ok(renew_certificate(port, true, &error));
+    core_set_reload_error(port->core, CORE_SCIM_CERTIFICATE, usable ? "" : error.message);
     if (usable)
         log_info("SCIM port certificate reloaded");
     else if (!again)
@@ -395,7 +397,7 @@ lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struc
     https_init(&port->https);
     core_on_scim_clients(core, copy_clients, port);
     tls_watch_start(&port->watch, loop, &files, on_files_changed, port);
-    lapse_result result = renew_certificate(port, error);
+    lapse_result result = renew_certificate(port, false, error);
     if (lapse_is_ok(result))
         result = listen_open_host("listen.scim", config->scim.host, config->scim.port, &fd, error);
     if (!lapse_is_ok(result))

@@ -447,17 +447,17 @@ Test(tls, files_are_parsed_again_only_when_they_have_changed)
 {
     struct tls_files files = fixture_files(dir, "user");
     struct tls_identity *mine = NULL, *other = NULL;
-    expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)) &&
-           lapse_is_ok(tls_identity_renew(&files, &other, NULL)));
-    expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)));
+    expect(lapse_is_ok(tls_identity_renew(&files, TLS_USE_CLIENT, &mine, NULL)) &&
+           lapse_is_ok(tls_identity_renew(&files, TLS_USE_CLIENT, &other, NULL)));
+    expect(lapse_is_ok(tls_identity_renew(&files, TLS_USE_CLIENT, &mine, NULL)));
     expect_eq(mine, other);
     fixture_append(dir, "ca.pem", "node.pem");
-    expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)));
+    expect(lapse_is_ok(tls_identity_renew(&files, TLS_USE_CLIENT, &mine, NULL)));
     expect(mine != other);
     tls_identity_unref(other);
     other = NULL;
     expect_eq(chmod(files.key, 0644), 0);
-    expect_not(lapse_is_ok(tls_identity_renew(&files, &other, NULL)),
+    expect_not(lapse_is_ok(tls_identity_renew(&files, TLS_USE_CLIENT, &other, NULL)),
                "files that another identity has parsed are still checked");
     tls_identity_unref(mine);
 }
@@ -470,11 +470,11 @@ Test(tls, files_are_parsed_again_once_when_a_ca_has_expired)
     fixture_append(dir, "ca.pem", "brief.pem");
     struct tls_files files = fixture_files(dir, "user");
     struct tls_identity *mine = NULL;
-    expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)));
+    expect(lapse_is_ok(tls_identity_renew(&files, TLS_USE_CLIENT, &mine, NULL)));
     for (int i = 0; i < 2; i++) {
         struct tls_identity *before = tls_identity_ref(mine);
         tls_set_time(tls_time_ms() + 2 * 3600 * 1000);
-        expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)));
+        expect(lapse_is_ok(tls_identity_renew(&files, TLS_USE_CLIENT, &mine, NULL)));
         expect_eq(mine != before, i == 0);
         tls_identity_unref(before);
     }

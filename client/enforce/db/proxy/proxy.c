@@ -212,10 +212,7 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
 static void on_renewed(struct point *point)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
-    struct tls_identity *fresh = NULL;
-    struct lapse_error error;
-    if (!lapse_is_ok(load_identity(config_of(proxy), &fresh, &error)))
-        return; /* The guard's reload has logged the error. */
+    struct tls_identity *fresh = tls_identity_ref(point->identity);
     if (proxy->listener != NULL)
         tls_listener_set_identity(proxy->listener, fresh);
     tls_identity_unref(proxy->identity);
@@ -324,6 +321,7 @@ static lapse_result start_point(struct proxy *proxy, const struct proxy_config *
     const struct point_options options = {
         .config = &config->point,
         .accept_new_history = accept_new_history,
+        .serves_tls = true,
         .guard = {.scope = scope,
                   .n_scope = config->n_databases,
                   .address = config->address[0] == '\0' ? NULL : config->address,

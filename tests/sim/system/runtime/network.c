@@ -574,10 +574,16 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     return lapse_ok();
 }
 
-lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
+lapse_result tls_identity_renew(const struct tls_files *files, enum tls_use use, struct tls_identity **identity,
                                 struct lapse_error *error)
 {
     return *identity != NULL ? lapse_ok() : tls_identity_load(files, identity, error);
+}
+
+lapse_result tls_identity_verify(const struct tls_identity *identity, bool is_server, const char *path,
+                                 struct lapse_error *error)
+{
+    return lapse_ok();
 }
 
 const char *tls_identity_principal(const struct tls_identity *identity)
