@@ -76,6 +76,10 @@ void link_renew(struct link *link);
 /* Makes this a guard's link: it uses only nodes that are known to be members, and receives the membership through
  * link_apply_membership. Call it before the first connection. */
 void link_confirm_nodes(struct link *link);
+/* Binds a guard's link to the cluster of its current membership, if it has one. A poll then ignores other clusters. */
+void link_bind_cluster(struct link *link);
+/* Returns the ID of the cluster to which the link is bound, or "". The link owns the string. */
+const char *link_bound_cluster(const struct link *link);
 /* Accepts an encoded lapse.v1.Membership from the node of this connection, and calls on_membership. Fails if the
  * message is malformed, or if the node itself was removed. */
 lapse_result link_apply_membership(struct link_connection *connection, struct slice bytes,

@@ -104,6 +104,7 @@ struct link {
     struct membership membership;
     char *membership_file; /* Path of the file that stores the membership; may be NULL. */
     bool has_fixed_endpoints, confirms_nodes;
+    bool is_bound; /* See link_bind_cluster. */
     struct link_poll poll;
     uv_timer_t refresh;
 

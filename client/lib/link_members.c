@@ -153,6 +153,23 @@ const struct membership *link_membership(const struct link *link)
     return &link->membership;
 }
 
+void link_bind_cluster(struct link *link)
+{
+    link->is_bound = link->membership.n_nodes > 0;
+}
+
+const char *link_bound_cluster(const struct link *link)
+{
+    return link->is_bound ? link->membership.cluster : "";
+}
+
+static void reject_other_cluster(struct link_connection *connection, const struct membership *received)
+{
+    link_reject(connection,
+                "the node belongs to another cluster (%s, not %s); correct the endpoints or their DNS records",
+                received->cluster, connection->link->membership.cluster);
+}
+
 /* --- The request of a plain client --- */
 
 static void on_response(struct grpc_request *request, struct slice message)
@@ -165,7 +182,7 @@ static void on_response(struct grpc_request *request, struct slice message)
     /* An advertised address is valid in the cluster's own network. From this client's network, it may lead to another
      * cluster. */
     if (!connection->endpoint->is_seed && strcmp(received.cluster, link->membership.cluster) != 0) {
-        link_reject(connection, "the node belongs to another cluster (%s)", received.cluster);
+        reject_other_cluster(connection, &received);
         return;
     }
     if (!link->confirms_nodes)
@@ -238,6 +255,10 @@ static void on_poll_response(struct grpc_request *request, struct slice message)
     if (connection->closing || !membership_decode(message, &received) ||
         membership_find(&received, connection->node) == NULL)
         return;
+    if (link->is_bound && strcmp(received.cluster, link->membership.cluster) != 0) {
+        reject_other_cluster(connection, &received);
+        return;
+    }
     bool is_trusted = membership_find(&link->membership, connection->node) != NULL &&
                       strcmp(received.cluster, link->membership.cluster) == 0;
     if (!is_trusted && connection->endpoint->is_seed && !has_voted(link, connection->node)) {
@@ -340,7 +361,8 @@ void link_members_opened(struct link_connection *connection, const struct stream
             link_reject(connection, "the node accepts no calls");
     } else if (link->confirms_nodes && membership_find(&link->membership, node) == NULL &&
                !(is_seed && link->n_seeds == 1)) {
-        link_reject(connection, "node %" PRIu64 " is not a known member of the cluster", node);
+        link_reject(connection,
+                    "node %" PRIu64 " is not a known member of the cluster; it may belong to another cluster", node);
         if (clock_boot_ms() - link->poll.finished_ms >= link->backoff_max_ms)
             link_poll(link);
     } else {

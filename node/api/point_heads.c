@@ -1,6 +1,7 @@
 /* Checks a point's record of the cluster's history, and sends the point newer signed heads of the audit log to store
  * (docs/design/audit.md, docs/design/recovery.md#rollback-detection).
  *
+ *   registration --the point's cluster is not this one--> UNAVAILABLE
  *   registration --the point's last known revision, compared with a quorum read--> continues, or DATA_LOSS
  *   registration with a head --committed--> audit: is it in our history? --AGREES, UNKNOWN--> the stream continues
  *                                               |                  |--ROLLBACK--> DATA_LOSS
@@ -57,6 +58,7 @@ lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Regis
     if (!registration->has_known)
         return lapse_ok();
     stream->known = (struct audit_position){.epoch = known->epoch, .revision = known->revision};
+    stream->known_cluster = core_call_keep(stream->subscription.core_request, known->cluster, strlen(known->cluster));
     stream->known_by_hash = known->hash.size > 0;
     if (stream->known_by_hash &&
         !copy_exact(known->hash.bytes, known->hash.size, stream->known.head.hash, sizeof stream->known.head.hash))
@@ -93,12 +95,27 @@ static void refuse_history(struct point_stream *stream, const char *what)
     subscription_end(&stream->subscription, error.code, error.message);
 }
 
+/* Uses UNAVAILABLE, with which the point keeps its cache and its lease, and tries its other endpoints. */
+static void refuse_other_cluster(struct point_stream *stream)
+{
+    struct lapse_error error;
+    (void)lapse_fail(&error, LAPSE_UNAVAILABLE,
+                     "the node belongs to another cluster (%s, not %.*s); correct the point's endpoints or their DNS "
+                     "records",
+                     stream->subscription.core_request->cluster, (int)stream->known_cluster.len,
+                     (const char *)stream->known_cluster.data);
+    point_log_warning(stream, "rejected an enforcement point of another cluster", error.message);
+    subscription_end(&stream->subscription, error.code, error.message);
+}
+
 /* An epoch that is new to the point is not verified here: the point verifies it with the recovery key. */
 bool point_verify_history(struct point_stream *stream)
 {
     const struct audit_position *known = &stream->known;
     const struct core_call *core_request = stream->subscription.core_request;
-    if (known->epoch > core_request->epoch)
+    if (stream->known_cluster.len > 0 && !slice_equal(stream->known_cluster, slice_str(core_request->cluster)))
+        refuse_other_cluster(stream);
+    else if (known->epoch > core_request->epoch)
         subscription_end(&stream->subscription, LAPSE_UNAVAILABLE,
                          "this node belongs to a cluster that was replaced by a restore, and this enforcement point "
                          "has seen a later epoch. Connect to the restored cluster, and stop this node");

@@ -93,7 +93,8 @@ struct point_stream {
     bool claims; /* The point's registration contained a signed head. */
     /* The last position in the cluster's history that the point has seen. Revision 0 means none. */
     struct audit_position known;
-    bool known_by_hash; /* The point also sent the audit hash of that position (`known.head`). */
+    struct slice known_cluster; /* The cluster to which `known` belongs; empty if the point has not named it. */
+    bool known_by_hash;         /* The point also sent the audit hash of that position (`known.head`). */
     /* The data with which the point verifies the cluster's history. Kept until Registered is sent. */
     struct buf history;
     bool checking;               /* The job `check` was submitted and has not completed. */

@@ -66,6 +66,7 @@ void core_call_set_now(struct core_call *call, int64_t time_ms)
 {
     call->epoch = store_epoch(core_call_store(call));
     call->revision = store_revision(core_call_store(call));
+    call->cluster = call->core->cluster;
     call->time_ms = time_ms;
 }
 

@@ -198,6 +198,7 @@ struct core_call {
     uint64_t written;    /* The revision that the call wrote, even if it failed later. 0 if it changed nothing. */
     struct buf response; /* GUARD_OPEN: a lapse.v1.Registered with the data for verifying the cluster's history. */
     uint64_t epoch, revision;
+    const char *cluster; /* The cluster's ID, which a read sets together with `epoch`. The core owns the string. */
     int64_t time_ms;
     /* clock_boot_us() at which the first of the grants that give the caller a role expires, or 0 if no grant gives it a
      * role. */

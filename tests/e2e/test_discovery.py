@@ -151,6 +151,24 @@ class Seeds(Case):
         failed = cluster.lapse("auditor", "list", "--timeout", "2s", code=4)
         self.assertNotIn(foreign, failed.stdout)
 
+    def test_a_point_that_reaches_another_cluster_names_it_and_recovers_by_itself(self):
+        own, other = (self.enterContext(Cluster(nodes=1, name=name)) for name in ("prod", "staging"))
+        own.request_active()
+        agent = self.agent(own, "agent", own.nodes, stores_state=True)
+        agent.wait_for("ALLOWS")
+        eventually("the agent stores its history", (agent.state / "history.json").exists)
+        agent.stop()
+        agent = self.agent(own, "agent", other.nodes, stores_state=True)
+        eventually("the agent names both clusters", lambda: "another cluster (staging" in agent.log())
+        self.assertEqual(agent.verdict(), "STARTING")
+        self.assertNotRegex(agent.log(), "rolled back|accept-new-history")
+        self.assertIn("No enforcement points", other.said("operator", "points"))
+        agent.stop()
+        own.nodes[0].kill()
+        agent = self.agent(own, "agent", other.nodes + own.nodes, stores_state=True)
+        own.nodes[0].start()
+        agent.wait_for("ALLOWS")
+
     def test_a_client_with_other_seeds_does_not_return_to_the_stored_cluster(self):
         before, after = (self.enterContext(Cluster(nodes=1, name=name)) for name in ("staging", "prod"))
         before.request_active()

@@ -771,6 +771,8 @@ static lapse_result open_guard(struct client_thread *thread, bool is_confined,
         return result;
     }
     link_confirm_nodes(guard->client->link);
+    if (guard->state.known.epoch != 0) /* The stored history belongs to the cluster of the stored membership. */
+        link_bind_cluster(guard->client->link);
     guard->client->on_membership = on_membership;
     guard->client->on_membership_arg = guard;
     guard->cache = guard_cache_new(guard->reaper, settings.grants_max);

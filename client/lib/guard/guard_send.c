@@ -57,6 +57,7 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
         if (guard->state.known.has_hash)
             wire_put_bytes(&writer, lapse_v1_History_hash_tag,
                            slice_of(guard->state.known.hash, sizeof guard->state.known.hash));
+        wire_put_bytes(&writer, lapse_v1_History_cluster_tag, slice_str(link_bound_cluster(guard->client->link)));
         wire_end(&writer, inner);
     }
     wire_put_bytes(&writer, lapse_v1_Registration_process_tag, slice_of(guard->process_id, sizeof guard->process_id));

@@ -406,6 +406,8 @@ static void handle_membership(struct lapse_guard *guard, struct lapse_bytes byte
     struct lapse_error error;
     if (!lapse_is_ok(link_apply_membership(guard->stream.connection, slice_of(bytes.data, bytes.len), &error)))
         guard_stream_cancel(guard, error.message);
+    else
+        link_bind_cluster(guard->client->link);
 }
 
 static void handle_message(struct lapse_guard *guard, const struct guard_message *message)
