@@ -1,6 +1,7 @@
 /* `lapse cluster check`: tests a cluster from this machine, and prints a remedy for each problem.
  *
- *   checkup_nodes.c   each endpoint: reachability, quorum reads, peer links, latency; clocks, certificates, versions
+ *   checkup_nodes.c   each endpoint: reachability, quorum reads, peer links, latency; clocks, versions
+ *   checkup_expiry.c  the expiry of certificates and administrative roles
  *   checkup_ports.c   login ports and issuers, a backup, scrape targets
  *   checkup.c         prints findings as a table or as JSON
  *
@@ -49,6 +50,7 @@ void checkup_report(struct checkup *checkup, enum checkup_result result, const c
 
 /* Checks the nodes and fills `nodes`. Call it first, because the other checks need `best`. */
 void checkup_nodes(struct checkup *checkup);
+void checkup_expiries(struct checkup *checkup);
 void checkup_close(struct checkup *checkup);
 /* Returns whether HOST:PORT accepts a TCP connection. */
 bool checkup_port_is_open(const struct checkup *checkup, const char *address);

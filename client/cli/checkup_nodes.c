@@ -6,15 +6,8 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
-#include "base/minmax.h"
 #include "client/cli/checkup.h"
 #include "client/lib/text/value.h"
-
-#define DAY_MS (24 * 3600 * 1000LL)
-/* A certificate that expires within this time causes a warning, like the alert LapseCertificateExpiring. */
-#define CERTIFICATE_WARNING_MS (30 * DAY_MS)
-/* A certificate that expires within this time fails the check, because it could expire over a weekend. */
-#define CERTIFICATE_FAILED_MS (3 * DAY_MS)
 
 static const struct checkup_node *node_with_id(const struct checkup *checkup, uint64_t id)
 {
@@ -229,38 +222,6 @@ static void check_clock(struct checkup *checkup, const struct checkup_node *node
         checkup_report(checkup, CHECKUP_OK, NULL, "agrees with this machine's clock");
 }
 
-static void report_expiry(struct checkup *checkup, const char *what, int64_t end_ms, const char *remedy)
-{
-    char when[96];
-    int64_t now_ms = checkup->best->status.wall_ms, left_ms = end_ms - now_ms;
-    value_format_time(end_ms, now_ms, when, sizeof when);
-    if (left_ms >= CERTIFICATE_WARNING_MS)
-        checkup_report(checkup, CHECKUP_OK, NULL, "%s expires %s", what, when);
-    else
-        checkup_report(checkup, left_ms < CERTIFICATE_FAILED_MS ? CHECKUP_FAILED : CHECKUP_WARNING, remedy,
-                       "%s expires %s", what, when);
-}
-
-static void check_certificates(struct checkup *checkup)
-{
-    static const char renew[] = "Renew the certificate: docs/operations/certificates.md";
-    const struct lapse_cluster_status *status = &checkup->best->status;
-    int64_t ca_expires_ms = INT64_MAX;
-    for (size_t i = 0; i < checkup->n_nodes; i++) {
-        const struct checkup_node *node = &checkup->nodes[i];
-        checkup_set_target(checkup, "certificate", "node %" PRIu64, node->status.node_id);
-        report_expiry(checkup, "its earliest-expiring certificate", node->status.first_certificate_expires_ms, renew);
-        ca_expires_ms = min_i64(ca_expires_ms, node->status.ca_expires_ms);
-    }
-    checkup_set_target(checkup, "certificate", "CA");
-    report_expiry(checkup, "the earliest-expiring CA certificate", ca_expires_ms,
-                  "Replace the CA certificate: docs/operations/certificates.md#replace-the-ca");
-    for (size_t i = 0; i < status->n_certificates; i++) {
-        checkup_set_target(checkup, "certificate", "%s", status->certificates[i].name);
-        report_expiry(checkup, "the offline certificate", status->certificates[i].expires_ms, renew);
-    }
-}
-
 static void check_versions(struct checkup *checkup)
 {
     static const char upgrade[] = "Finish the upgrade: docs/operations/upgrade.md";
@@ -353,7 +314,7 @@ void checkup_nodes(struct checkup *checkup)
             of_each[step](checkup, &checkup->nodes[i]);
     for (size_t i = 0; i < checkup->best->status.n_nodes; i++)
         check_latency(checkup, checkup->best->status.nodes[i].id);
-    check_certificates(checkup);
+    checkup_expiries(checkup);
     check_versions(checkup);
 }
 

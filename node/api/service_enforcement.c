@@ -324,10 +324,12 @@ static const struct core_point_handler point_handler = {
 void point_registered(struct point_stream *stream, uint64_t revision)
 {
     const struct core_point_notice goodbye = {.type = POINT_DEREGISTER, .not_ended = stream->left_open};
+    const struct core_call *call = stream->subscription.core_request;
+    const struct validity certificate = {call->certificate_issued_ms / 1000, call->certificate_expires_ms / 1000};
     struct edge *edge = stream->subscription.edge;
     stream->registered_revision = revision;
     point_check_head(stream);
-    stream->core = core_point_open(edge->core, &edge->mailbox, stream->instance, &point_handler, stream);
+    stream->core = core_point_open(edge->core, &edge->mailbox, stream->instance, certificate, &point_handler, stream);
     if (stream->core == NULL)
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
                          "this node is overloaded: connect to another node");

@@ -155,7 +155,7 @@ struct core_call {
     char principal[LIMIT_PRINCIPAL + 1];   /* In canonical form (proto/grant/principal.h). */
     uint8_t login[LOGIN_KEY_BYTES];        /* The key of the caller's login, if `by_login` is set. */
     bool by_login;
-    int64_t certificate_expires_ms; /* Expiry of the caller's certificate. */
+    int64_t certificate_issued_ms, certificate_expires_ms; /* Validity of the caller's certificate. */
     uint64_t names; /* Revision of the list of local domains with which all names in this call were canonicalized. */
     const struct local_domain_set *own; /* The list of local domains at revision `names`. Valid until core_submit. */
     int64_t timeout_ms;

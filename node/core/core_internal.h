@@ -261,6 +261,8 @@ void core_call_look_up_caller(struct core_call *call);
 
 /* core_points.c: registered points, their addresses, and the outcome of revocations. */
 void core_points_list(struct core_call *call);
+/* Returns the validity of the certificate with which the point is connected. */
+struct validity core_point_certificate(const struct core_point *point);
 void core_exposures_list(struct core_call *call);
 void core_points_barrier(struct core_call *call);
 /* Appends GetBarrierResponse.remaining to the response. Fails with RESOURCE_EXHAUSTED if the response is full. */

@@ -22,6 +22,7 @@
 struct core_point {
     struct core *core;
     struct random_id instance;
+    struct validity certificate;
     struct renewal_gate gate;
     atomic_uint n_in_flight; /* Messages sent and not yet processed. A ping counts until its pong returns. */
 
@@ -66,6 +67,11 @@ static void unlink_point(struct core_point *point)
         point->next->prev = point->prev;
     point->next = point->prev = NULL;
     point->stream = NULL;
+}
+
+struct validity core_point_certificate(const struct core_point *point)
+{
+    return point->certificate;
 }
 
 /* --- From the core to the edge ------------------------------------------------------------------------------------ */
@@ -172,11 +178,12 @@ static void run_open(struct mail *mail)
 }
 
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
-                                   const struct core_point_handler *handler, void *owner)
+                                   struct validity certificate, const struct core_point_handler *handler, void *owner)
 {
     struct core_point *point = mem_calloc(1, sizeof *point);
     *point = (struct core_point){.core = core,
                                  .instance = instance,
+                                 .certificate = certificate,
                                  .reply_to = reply_to,
                                  .handler = *handler,
                                  .owner = owner,

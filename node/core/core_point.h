@@ -16,6 +16,7 @@
 #ifndef LAPSE_NODE_CORE_CORE_POINT_H
 #define LAPSE_NODE_CORE_CORE_POINT_H
 
+#include "net/stream.h"
 #include "node/leases/lease_node.h"
 #include "node/shared/mailbox.h"
 
@@ -30,7 +31,7 @@ struct core_point_handler {
 
 /* Opens a stream. Returns NULL if the core's mailbox is full. */
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
-                                   const struct core_point_handler *handler, void *owner);
+                                   struct validity certificate, const struct core_point_handler *handler, void *owner);
 
 /* Renews the point's lease on the edge, in response to a ping (renewal_gate.h). If it returns no renewal, forward the
  * ping to the core. This function returns no renewal while an earlier message is in flight, because a pong confirms to

@@ -4,7 +4,9 @@
 
 #include "base/check.h"
 #include "node/core/core_internal.h"
+#include "node/core/core_lease.h"
 #include "node/leases/lease.h"
+#include "node/leases/lease_node.h"
 #include "node/limits.h"
 #include "proto/lapse/v1/grant.pb.h"
 #include "proto/model.h"
@@ -16,6 +18,15 @@
  * id. */
 #define TOKEN_SIZE (16 + LIMIT_POINT_ID + 1)
 
+static void add_certificate(struct core *core, struct point *point)
+{
+    const struct lease_node *node = core_lease_node(core);
+    const struct core_point *connected = node == NULL ? NULL : lease_node_find_owner(node, point->instance);
+    const struct validity validity = connected == NULL ? (struct validity){0} : core_point_certificate(connected);
+    point->certificate_issued_ms = validity.from_s * 1000;
+    point->certificate_expires_ms = validity.until_s * 1000;
+}
+
 /* Adds a page. Sets `token` to the token of the next page, or to "" if there is none. */
 static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
 {
@@ -26,6 +37,7 @@ static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
     struct point point;
     for (; i < end && lapse_is_ok(result) && call->response.len < LIMIT_PAGE_BYTES; i++) {
         CHECK(store_point_at(store, i, &point));
+        add_certificate(call->core, &point);
         result = PROTO_ENCODE_ITEM(&call->response, point, ANSWER_LIST_POINTS_RESPONSE_POINTS, &point);
     }
     token[0] = '\0';

@@ -202,6 +202,12 @@ static void read_registration(struct lease_node *node, struct lease_entry *entry
     CHECK(fits);
 }
 
+void *lease_node_find_owner(const struct lease_node *node, struct random_id instance)
+{
+    const struct lease_entry *entry = lease_index_find(&node->entries, &instance);
+    return entry == NULL || entry->stream == NULL ? NULL : entry->stream->owner;
+}
+
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us)
 {
     lease_cut_scan(node, now_us);

@@ -127,7 +127,8 @@ static int cmd_cluster_check(struct cli *cli)
         fprintf(cli->out, "\n%zu ok, %zu warning%s, %zu failed.\n", checkup.counts[CHECKUP_OK], warnings,
                 warnings == 1 ? "" : "s", failed);
         if (checkup.best == NULL || !checkup.best->serves)
-            fprintf(cli->out, "Not checked, because no node is available: logins and backups.\n");
+            fprintf(cli->out,
+                    "Not checked, because no node is available: enforcement points, roles, logins and backups.\n");
         else if (directory == NULL && n_logins == 0)
             fprintf(cli->out, "Not checked: login ports. Specify them with --login.\n");
         if (scrape == NULL)
@@ -176,7 +177,8 @@ const struct cli_command command_cluster_check = {
     .summary = "check the nodes, ports, clocks, certificates, logins, backups and monitoring",
     .details = "Checks each of your endpoints and each other member separately: quorum reads, connections to peers, "
                "sync latency, pauses, round trips, replication lag, the clock, certificate expiry and the version. "
-               "Each node that has a login port contacts each issuer. "
+               "Lists the certificates of connected enforcement points, and the administrative roles, that expire "
+               "within 30 days. Each node that has a login port contacts each issuer. "
                "The command also writes a backup to an unnamed temporary file in /tmp, and restores it into memory if "
                "lapsed is installed on this machine. The nodes do not record this test as a backup. If DIR is the "
                "directory of a plan, the plan's login ports and scrape targets are checked, too.\n\n"

@@ -9,6 +9,7 @@ import unittest
 
 from login_cluster import Issuer, LoginCluster  # Import this module first, because it sets the module path.
 from harness import BUILD, FAKETIME, LAPSE, LAPSED, Cluster, eventually, free_ports, long_run_only, run
+from test_discovery import Agent
 
 
 class Check(unittest.TestCase):
@@ -208,6 +209,35 @@ class Check(unittest.TestCase):
         for days, code, result in (20, 0, "warning"), (2, 1, "failed"):
             renew(days)
             self.finds(self.check(), code, f"{result} certificate node 2", "ok certificate node 1")
+
+    @unittest.skipUnless(FAKETIME, "faketime is not installed")
+    def test_points_and_roles_that_expire_soon(self):
+        cluster = self.cluster
+
+        def issue(age_days, days):
+            for path in cluster.pki.files("proxy1")[:2]:
+                path.unlink()
+            clock = "env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME=-{age_days}d"
+            run(*clock, LAPSE, "pki", "issue", "workload/proxy1", "--dir", cluster.pki.dir, "--days", days)
+
+        issue(345, 365)
+        for node in cluster.nodes[1:]:
+            agent = Agent(cluster, f"web{node.id}", [node], settings="discover-endpoints = no").start()
+            self.addCleanup(agent.stop)
+            agent.wait_for("NO_GRANT")
+        for member, duration in ("user:brief", "7d"), ("user:lasting", "90d"):
+            cluster.lapse("operator", "cluster", "roles", "set", member, "auditor", "--duration", duration)
+        checked = self.check()
+        self.finds(
+            checked,
+            0,
+            *(f"warning certificate point web{id}: the certificate of .*proxy1 expires" for id in (2, 3)),
+            "ok certificate points: checked all 2",
+            "ok role user:brief: the assignment of auditor expires",
+        )
+        self.assertNotIn("user:lasting", checked[1])
+        issue(0, 1)  # A short-lived certificate that was just renewed is no problem.
+        self.wait_for_findings(0, [f"ok certificate point web{id}" for id in (2, 3)])
 
     def test_nodes_that_are_gone_or_hang(self):
         one, two, three = self.cluster.nodes

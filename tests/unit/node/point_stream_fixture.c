@@ -252,9 +252,9 @@ void audit_abandon(struct audit *audit, struct audit_job *job)
 }
 
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
-                                   const struct core_point_handler *handler, void *owner)
+                                   struct validity certificate, const struct core_point_handler *handler, void *owner)
 {
-    (void)core, (void)reply_to, (void)instance;
+    (void)core, (void)reply_to, (void)instance, (void)certificate;
     f.point = handler;
     f.owner = owner;
     f.n_opened++;

@@ -200,7 +200,8 @@ static void said_is(const char *expected)
 
 static struct core_point *open_point(void)
 {
-    struct core_point *point = core_point_open(&core, &edge, (struct random_id){{7}}, &handler, &an_owner);
+    struct core_point *point =
+        core_point_open(&core, &edge, (struct random_id){{7}}, (struct validity){0}, &handler, &an_owner);
     expect_not_null(point);
     deliver_mail();
     expect_eq(stream_owner, point);
@@ -336,7 +337,7 @@ Test(core_point, an_overloaded_core_rejects_messages_but_not_a_close)
     for (uint32_t i = 0; i < CORE_MAILBOX_MAX; i++)
         expect(send_ping(point, i));
     expect_not(send_ping(point, 99));
-    expect_null(core_point_open(&core, &edge, (struct random_id){{8}}, &handler, &an_owner));
+    expect_null(core_point_open(&core, &edge, (struct random_id){{8}}, (struct validity){0}, &handler, &an_owner));
     core_point_close(point);
     deliver_mail();
     said_is("close 0; ");
