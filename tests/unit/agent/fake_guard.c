@@ -24,6 +24,13 @@ lapse_result lapse_guard_open(const struct lapse_guard_options *options, const s
     return lapse_ok();
 }
 
+lapse_result guard_open_confined(const struct lapse_guard_options *options,
+                                 const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **guard,
+                                 struct lapse_error *error)
+{
+    return lapse_guard_open(options, callbacks, arg, guard, error);
+}
+
 /* Like the real guard, reports its position in the history when it is closed. */
 void lapse_guard_close(struct lapse_guard *guard)
 {
