@@ -290,11 +290,20 @@ class WithCaddy(SingleSignOn, SharedConsole, Accessible):
     gateway_class = gateways.Caddy
 
 
-class NginxConformance(test_conformance.Conformance, unittest.TestCase):
+class Conformance(test_conformance.Conformance):
+    def test_a_client_cannot_send_the_identity_headers_of_oauth2_proxy(self):
+        for prefix in "X-Forwarded", "X-Auth-Request":
+            for name in "User", "Email", "Groups", "Preferred-Username", "Access-Token":
+                fetch(self.proxy.port, "/start", test_conformance.CREDENTIALS | {f"{prefix}-{name}": "forged"})
+        self.assertEqual(len(self.application.requests), 10)
+        self.assertEqual([line for lines in self.application.requests for line in lines if "forged" in line], [])
+
+
+class NginxConformance(Conformance, unittest.TestCase):
     proxy_class = gateways.Nginx
 
 
-class CaddyConformance(test_conformance.Conformance, unittest.TestCase):
+class CaddyConformance(Conformance, unittest.TestCase):
     proxy_class = gateways.Caddy
 
 
