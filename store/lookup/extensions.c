@@ -68,6 +68,19 @@ static bool is_live(const struct apply *apply, uint32_t slot)
     return slot != 0 && !grant_state_is_ended(state_at(apply->store, slot, apply->now_ms));
 }
 
+/* Returns the reason why this grant can never be extended, or NULL. */
+static const char *find_obstacle(const struct grant *old)
+{
+    if (!grant_id_is_zero(old->parent))
+        return "was derived from another grant and cannot be extended; derive a new grant from an active parent";
+    if (old->break_glass)
+        return "is a break-glass grant and cannot be extended, because each one needs its own review; request "
+               "break-glass access again";
+    if (old->max_uses > 0)
+        return "has a use limit and cannot be extended; request a new one";
+    return NULL;
+}
+
 /* The attributes by which the grants of one series can be recognized. */
 struct series {
     struct grant grant;
@@ -87,9 +100,12 @@ static void read_series(const struct store *store, uint32_t slot, struct series 
 }
 
 /* Compares two grants with the same subject and resource. If the links do not decide, grants belong together if their
- * access began in the same millisecond and has the same actions. */
+ * access began in the same millisecond and has the same actions. A grant that cannot be extended is in no series. That
+ * excludes derived grants, which would otherwise be revoked both with their series and with their parent. */
 static bool is_same_series(const struct series *a, const struct series *b)
 {
+    if (find_obstacle(&a->grant) != NULL || find_obstacle(&b->grant) != NULL)
+        return false;
     if (a->first != 0 && b->first != 0)
         return a->first == b->first;
     bool is_same = a->started_ms == b->started_ms && a->grant.n_actions == b->grant.n_actions;
@@ -151,19 +167,6 @@ uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t oth
 }
 
 /* --- The request -------------------------------------------------------------------------------------------------- */
-
-/* Returns the reason why this grant can never be extended, or NULL. */
-static const char *find_obstacle(const struct grant *old)
-{
-    if (!grant_id_is_zero(old->parent))
-        return "was derived from another grant and cannot be extended; derive a new grant from an active parent";
-    if (old->break_glass)
-        return "is a break-glass grant and cannot be extended, because each one needs its own review; request "
-               "break-glass access again";
-    if (old->max_uses > 0)
-        return "has a use limit and cannot be extended; request a new one";
-    return NULL;
-}
 
 static lapse_result check_old(struct apply *apply, uint32_t slot, const struct grant *old)
 {

@@ -317,6 +317,25 @@ Test(store_extensions, G5_a_revoked_middle_grant_does_not_hide_the_rest_of_its_c
     }
 }
 
+Test(store_extensions, G4_a_derived_grant_is_not_in_the_chain_of_its_parent)
+{
+    struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops"), derived = fixture_request(3);
+    raise.set_feature_level.feature_level = LEVEL_SECOND;
+    fixture_must(store, raise, T0);
+    activate_chain(store, 2);
+    derived.request.terms.parent = fixture_id(2);
+    derived.request.terms.duration_ms = 120000;
+    fixture_must(store, derived, T0);
+    approve_grant(store, 3, T0);
+    fixture_must(store, fixture_advance(100), SECONDS(61));
+    fixture_must(store, fixture_advance(100), SECONDS(63));
+    expect_eq(fixture_state(store, 1), 0, "the store has removed the first grant of the chain");
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 3, "user:req1"), SECONDS(63));
+    expect(fixture_state(store, 2) == GRANT_ACTIVE && fixture_state(store, 3) == GRANT_REVOKED);
+    store_free(store);
+}
+
 Test(store_extensions, completing_one_grant_of_a_chain_completes_all)
 {
     struct store *store = fixture_store(NULL);
