@@ -16,7 +16,7 @@
  * chain. */
 #define LIMIT_EXTENSIONS 8u
 /* Maximum number of lifted locks that the store keeps for enforcement points that may have missed them. A point that
- * has missed a further lock terminates all of its sessions when it reconnects. */
+ * has missed an evicted lock terminates all of its sessions when it reconnects. */
 #define LIMIT_LIFTED_LOCKS 1024u
 /* Maximum number of exposures. Further exposures are merged into one record per principal. */
 #define LIMIT_EXPOSURES 16384u

@@ -25,17 +25,22 @@ struct slice locks_format_name(const struct lock *lock, char name[LOCK_NAME_SIZE
                                                                        : lock_name(lock->kind, lock->target, name);
 }
 
+void locks_set_other_names(const struct store *store, struct lock *lock)
+{
+    const struct person_names person =
+        accounts_names(store, lock->kind == LOCK_SUBJECT ? lock->target : (struct slice){0});
+    lock->n_other_names = 0;
+    for (uint32_t i = 0; i < person.n && lock->n_other_names < ARRAY_LEN(lock->other_names); i++)
+        if (!slice_equal(person.names[i], lock->target))
+            lock->other_names[lock->n_other_names++] = person.names[i];
+}
+
 /* Stores the lock with the person's current names, and emits LOCKED. */
 static void publish_lock(struct apply *apply, struct lock lock)
 {
     struct store *store = apply->store;
     char name[LOCK_NAME_SIZE];
-    const struct person_names person =
-        accounts_names(store, lock.kind == LOCK_SUBJECT ? lock.target : (struct slice){0});
-    lock.n_other_names = 0;
-    for (uint32_t i = 0; i < person.n && lock.n_other_names < ARRAY_LEN(lock.other_names); i++)
-        if (!slice_equal(person.names[i], lock.target))
-            lock.other_names[lock.n_other_names++] = person.names[i];
+    locks_set_other_names(store, &lock);
     lock.name = locks_format_name(&lock, name);
     lock.revision = store->revision + 1;
     buf_clear(&store->scratch);

@@ -6,6 +6,8 @@
 
 /* Writes the lock's object name to `name` and returns it. */
 struct slice locks_format_name(const struct lock *lock, char name[LOCK_NAME_SIZE]);
+/* Sets `other_names` to the current names of the locked person. The names are borrowed from the store. */
+void locks_set_other_names(const struct store *store, struct lock *lock);
 /* Stores a lock with the command's caller and time. */
 void locks_put(struct apply *apply, const struct lock *requested);
 /* Updates Lock.other_names in every lock on a name of the person that `principal` refers to. Call it after the person's

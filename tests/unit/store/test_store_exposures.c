@@ -1390,18 +1390,58 @@ Test(store_exposures, a_lifted_lock_is_kept_only_if_a_point_may_have_missed_it)
     must_apply(store, lock_command(LOCK_SUBJECT, "user:dev1"));
     must_apply(store, unlock_command("subject:user:dev1"));
     expect_not_null(store_object(store, OBJECT_LIFTED_LOCK, S("subject:user:dev1")), "its barrier is open");
+    points_finish(store);
+}
 
-    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
-    for (uint32_t i = 1; i < LIMIT_LIFTED_LOCKS + 2; i++) {
-        char name[32];
-        (void)snprintf(name, sizeof name, "resource:db/%u", i);
-        expect_null(i <= LIMIT_LIFTED_LOCKS ? store_object(store, OBJECT_LIFTED_LOCK, S("resource:*")) : NULL);
-        must_apply(store, lock_command(LOCK_RESOURCE, strchr(name, ':') + 1));
-        must_apply(store, unlock_command(name));
+/* Returns the latest revision of a lifted lock on `target`, or 0 if there is none. */
+static uint64_t find_lifted_revision(const struct store *store, const char *target)
+{
+    const struct object *object;
+    uint64_t revision = 0;
+    for (uint32_t i = 0; (object = store_object_at(store, OBJECT_LIFTED_LOCK, i)) != NULL; i++) {
+        struct lock lock = {0};
+        expect(lapse_is_ok(lock_decode(object->value, &lock, NULL)));
+        if (slice_equal(lock.target, S(target)) && lock.revision > revision)
+            revision = lock.revision;
     }
-    expect_not_null(store_object(store, OBJECT_LIFTED_LOCK, S("resource:*")), "the excess locks are widened");
+    return revision;
+}
+
+Test(store_exposures, G11_a_full_table_of_lifted_locks_affects_only_points_that_have_missed_the_oldest)
+{
+    struct store *store = store_with_two_points();
+    uint64_t revisions[LIMIT_LIFTED_LOCKS + 3];
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    for (uint32_t i = 0; i < ARRAY_LEN(revisions); i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "resource:db/%zu", ARRAY_LEN(revisions) - i);
+        revisions[i] = must_apply(store, lock_command(LOCK_RESOURCE, strchr(name, ':') + 1));
+        fixture_must(store, unlock_command(name), T0 + i);
+    }
+    expect_eq(find_lifted_revision(store, "*"), revisions[2]);
+    expect_eq(find_lifted_revision(store, "db/1"), revisions[ARRAY_LEN(revisions) - 1]);
     expect_null(store_object_at(store, OBJECT_LIFTED_LOCK, LIMIT_LIFTED_LOCKS + 1));
     advance_to(store, T0 + LIMIT_MAX_STALE_MS);
     expect_not_null(store_object_at(store, OBJECT_LIFTED_LOCK, LIMIT_LIFTED_LOCKS));
+    points_finish(store);
+}
+
+Test(store_exposures, G11_the_logouts_of_one_user_do_not_fill_the_table_of_lifted_locks)
+{
+    struct store *store = store_with_two_points();
+    uint64_t last_logout = 0;
+    must_apply(store, put_issuer("corp"));
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    for (uint32_t i = 0; i < LIMIT_LIFTED_LOCKS + 3; i++) {
+        uint8_t login_key[LOGIN_KEY_BYTES] = {1, (uint8_t)i, (uint8_t)(i >> 8)};
+        struct login login = login_of("user:dev9", 0, NULL);
+        login.key = slice_of(login_key, sizeof login_key);
+        login.until_ms = -1000;
+        must_apply(store, word_of_issuer(COMMAND_LOG_IN, login));
+        last_logout = must_apply(store, log_out("user:dev9", "user:dev9"));
+        fixture_must(store, fixture_advance(100), store_time_ms(store) + 1000);
+    }
+    expect_eq(find_lifted_revision(store, "*"), 0);
+    expect_eq(find_lifted_revision(store, "user:dev9"), last_logout);
     points_finish(store);
 }
