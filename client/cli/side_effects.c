@@ -54,22 +54,20 @@ static lapse_result await_evaluation(struct cli *cli, struct lapse_hold_list *ho
     }
 }
 
-/* Prints the open holds on revocations. Returns CLI_INCOMPLETE if one has opened after `revision`. An older hold may
- * include the change's revocations, but the cluster does not record that. */
-static int report_holds(const struct lapse_hold_list *holds, uint64_t revision)
+/* Prints the open holds on revocations, and returns CLI_INCOMPLETE if there is one. A hold that is older than the
+ * change counts too, because the cluster does not record which changes have added revocations to it. */
+static int report_holds(const struct lapse_hold_list *holds)
 {
     int code = CLI_OK;
     for (const struct lapse_hold *hold = holds->holds; hold < holds->holds + holds->n_holds; hold++) {
         if (hold->kind != LAPSE_HOLD_MOVERS)
             continue;
-        fputs(hold->revision > revision ? "lapse: the change is committed, but grants are still active, because "
-                                          "revoking the access of this many users requires confirmation"
-                                        : "Note: grants that depended on this change may be waiting in an open hold",
+        fputs("lapse: the change is committed, but grants that depended on it may still be active, because a mass "
+              "revocation awaits confirmation; see `lapse lifecycle show ",
               stderr);
-        fputs("; see `lapse lifecycle show ", stderr);
         output_text(stderr, hold->name);
         fputs("`\n", stderr);
-        code = hold->revision > revision ? CLI_INCOMPLETE : code;
+        code = CLI_INCOMPLETE;
     }
     return code;
 }
@@ -93,14 +91,10 @@ static int find_cluster_revocations(struct cli *cli, struct side_effects *effect
     struct lapse_error error;
     int code = CLI_OK;
     lapse_result result = await_evaluation(cli, &holds, &error);
-    if (result.code == LAPSE_PERMISSION_DENIED) { /* The caller has given up an entitlement of their own. */
-        fputs("Note: dependent grants are revoked in the background, which only an operator can verify.\n", stderr);
-        return CLI_OK;
-    }
     if (lapse_is_ok(result)) {
         const struct lapse_audit_tail_args args = {
             {.types = types, .n_types = ARRAY_LEN(types)}, effects->revision + 1, holds.revision};
-        code = report_holds(&holds, effects->revision);
+        code = report_holds(&holds);
         lapse_hold_list_free(&holds);
         result = record_source_read(cli->client, cli->timeout_ms, &args, &callbacks, effects, &error);
     }
@@ -108,7 +102,11 @@ static int find_cluster_revocations(struct cli *cli, struct side_effects *effect
         return code;
     fputs("lapse: the change is committed, but it is unknown whether the access that depended on it has ended\n",
           stderr);
-    return cli_fail(&error);
+    if (result.code != LAPSE_PERMISSION_DENIED)
+        return cli_fail(&error);
+    fputs("You no longer have the operator role. Ask an operator to check `lapse list` and `lapse exposures`.\n",
+          stderr);
+    return CLI_INCOMPLETE;
 }
 
 int side_effects_await(struct cli *cli, struct side_effects *effects)

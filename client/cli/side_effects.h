@@ -17,8 +17,8 @@ struct side_effects {
 /* Adds a change, and releases `done`. */
 void side_effects_add(struct side_effects *effects, struct lapse_change *done);
 /* Waits for the barriers of the changes, and of the revocations that the cluster has made since. Prints the barriers
- * and any error, and returns an exit code. It is CLI_INCOMPLETE if a hold has postponed revocations. Releases
- * `effects`. */
+ * and any error, and returns an exit code. It is CLI_INCOMPLETE if a hold may have postponed revocations, or if the
+ * caller may no longer read them. Releases `effects`. */
 int side_effects_await(struct cli *cli, struct side_effects *effects);
 /* Runs output_change and side_effects_await for a last change. `effects` has the earlier changes, and may be NULL.
  * Releases `effects` and `done`. */

@@ -6,6 +6,7 @@ import json
 import pathlib
 import shlex
 import sys
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
@@ -106,6 +107,41 @@ class Commands(unittest.TestCase):
             error = self.lapse("cluster", "roles", "set", principal("dev2"), "--remove", code=INCOMPLETE).stderr
             self.assertIn("lapse lifecycle show", error)
             self.assertEqual(self.state(bystander), messages("grant").ACTIVE)
+
+    def test_G5_a_removal_that_joins_an_open_hold_is_incomplete(self):
+        grants = [self.grant(user, "db/prod/orders") for user in ("dev1", "dev2")]
+        self.lapse("cluster", "roles", "set", principal("auditor"), "auditor", "requester")
+        grants.append(self.grant("auditor", "db/prod/orders"))
+        self.lapse("lifecycle", "set", "--movers", 1)
+        self.lapse("cluster", "roles", "set", principal("dev1"), "--remove")
+        self.lapse("cluster", "roles", "set", principal("dev2"), "--remove", code=INCOMPLETE)
+        error = self.lapse("cluster", "roles", "set", principal("auditor"), "auditor", code=INCOMPLETE).stderr
+        self.assertIn("lapse lifecycle show roles", error)
+        self.assertEqual(self.state(grants[2]), messages("grant").ACTIVE)
+        self.lapse("lifecycle", "confirm", "roles")
+        self.lapse("cluster", "roles", "set", principal("auditor"), "auditor")
+
+    def test_G5_an_operator_who_removes_their_own_roles_cannot_verify_the_result(self):
+        self.lapse("cluster", "roles", "set", principal("dev1"), "operator", "requester")
+        self.grant("dev1", "db/prod/orders")
+        done = self.lapse("cluster", "roles", "set", principal("dev1"), "--remove", user="dev1", code=INCOMPLETE)
+        self.assertIn("it is unknown whether the access", done.stderr)
+
+    def test_G5_removing_an_eligibility_and_setting_the_time_have_the_outcome_of_their_revocations(self):
+        rule = dict(name="all", requesters=["*"], resources=["db/*"], actions=["read"], eligibility="required")
+        policy = self.cluster.dir / "policy.yaml"
+        policy.write_text(json.dumps({"policy": "eligible", "rules": [rule | {"max_duration": "1h"}]}))
+        self.lapse("policy", "apply", policy)
+        for user in "dev1", "dev2":
+            self.lapse(
+                "eligibility", "put", user, "--member", principal(user), "--resource", "db/*", "--expires", "+1d", *WHY
+            )
+        _, bystander = self.grant("dev1", "db/prod/orders"), self.grant("dev2", "db/prod/orders")
+        with Point(self.cluster, "check-only", lease_ms=60000, ends="NOTHING"):
+            self.lapse("eligibility", "remove", "dev1", code=NOT_ENDED)
+            self.assertEqual(self.state(bystander), messages("grant").ACTIVE)
+            an_hour_ago = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - 3600))
+            self.lapse("cluster", "set-time", an_hour_ago, "--revoke-grants", code=NOT_ENDED)
 
     def state(self, grant):
         return self.cluster.grants("operator", "Get", grant_id=grant.id).grant.state
