@@ -62,7 +62,7 @@ void remaining_print(FILE *out, const json_t *remaining)
             output_table_strings(table, get_string(grant, "grantId"), get_string(grant, "subject"),
                                  get_string(grant, "resource"), get_string(grant, "actions"),
                                  get_string(grant, "command"), NULL);
-        fputs("\nThese grants still allow access. To end it, run each command with --reason:\n", out);
+        fputs("\nThese grants still allow access. To deny that access, run each command with --reason:\n", out);
         (void)output_table_print(table, out, "");
         output_table_free(table);
     }

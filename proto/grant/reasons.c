@@ -20,7 +20,7 @@ static const struct reason {
     const char *code, *text, *advice;
 } reasons[] = {
     /* Denials because of grants and locks. */
-    {"NO_GRANT", "there is no active grant for it", "Request one: " REQUEST},
+    {"NO_GRANT", "no active grant allows this access", "Request one: " REQUEST},
     {"OTHER_RESOURCE", "there is no grant for this resource", "Request one: " REQUEST},
     {"OTHER_SUBJECT", "the grant belongs to another subject", "Request your own grant: " REQUEST},
     {"OTHER_ACTION", "the grant is for other actions", "Request this action: " REQUEST},

@@ -253,7 +253,7 @@ action.* = write
         self.assertEqual(status, 403, "there is no grant yet")
         self.assertEqual(
             body,
-            f"there is no active grant for it (NO_GRANT). Request one: lapse request --resource web/{resource} "
+            f"no active grant allows this access (NO_GRANT). Request one: lapse request --resource web/{resource} "
             "--action read "
             "--duration 15m --reason WHY\n",
         )

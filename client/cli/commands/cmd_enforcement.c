@@ -444,7 +444,8 @@ const struct cli_command command_points = {
     .details = "TERMINATION shows whether a point terminates sessions when their grant ends: none (it only checks "
                "access), while-running (as long as the point is running), always (no session can outlive the point), "
                "or cancel-only (it can only request cancellation). A point that has stopped or lost its lease is "
-               "listed as absent for as long as it has an exposure. Requires the operator or auditor role.",
+               "listed as absent for as long as it has an exposure. A crashed point can still be listed as registered "
+               "for 60 seconds. Requires the operator or auditor role.",
     .examples = points_examples,
     .run = cmd_points,
     .remote = true,

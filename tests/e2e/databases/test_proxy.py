@@ -173,7 +173,7 @@ class ProxyTest(ProxyCase):
         self.assertNotIn(session.pid, self.backends())
         self.assert_told(session, "your access has ended: REVOKED: seen enough")
         self.assertIn(
-            "no access to db/prod/orders: there is no active grant for it (NO_GRANT)\n"
+            "no access to db/prod/orders: no active grant allows this access (NO_GRANT)\n"
             "HINT:  Request one: lapse request --resource db/prod/orders --action read ",
             self.proxy.psql("read", "select 1").stderr,
         )

@@ -289,7 +289,7 @@ Test(ext_authz_call, a_denial_returns_403_with_the_reason)
     (void)FIELD(2, 1, 1);
     expect_eq(number, 403);
     struct slice body = FIELD(2, 3);
-    static const char why[] = "there is no active grant for it";
+    static const char why[] = "no active grant allows this access";
     expect_not_null(memmem(body.data, body.len, why, strlen(why)), "%.*s", (int)body.len, (const char *)body.data);
 }
 
