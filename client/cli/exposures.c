@@ -43,6 +43,9 @@ static const char *find_remedy(const struct lapse_exposure *exposure)
         return NULL;
     if (exposure->kind == LAPSE_EXPOSURE_UNCONFIRMED)
         return "check the point's log and let it confirm";
+    if (exposure->revision != 0 && exposure->confined)
+        return "restart the point at the same location; or, for a deleted container, see `--container-gone` in "
+               "`lapse exposures resolve --help`";
     if (exposure->revision != 0)
         return "restart the point at the same location";
     if (exposure->kind == LAPSE_EXPOSURE_CANCEL_REQUESTED)

@@ -288,7 +288,9 @@ static int attest_matching(struct cli *cli, const struct lapse_exposure_selector
     if (code != CLI_OK || (code = list_ids(cli, selector, list)) != CLI_OK)
         return code;
     if (list->n == 0) {
-        fputs("lapse: no open exposure matches the selector, so nothing was attested\n", stderr);
+        fputs("lapse: no open exposure matches the selector, so nothing was attested. A CHECK_ONLY record cannot be "
+              "attested, and expires by itself\n",
+              stderr);
         known_name_warn_filter(cli,
                                &(struct lapse_filter){.subject = selector->subject, .resource = selector->resource});
         return CLI_NO_MATCH;

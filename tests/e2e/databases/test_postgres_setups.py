@@ -223,11 +223,14 @@ class Setups(ProxyCase):
                     done = self.server.psql(f"{database}_{action}", statement.format(table), database)
                     self.assertEqual(done.returncode, code, done.stderr)
         self.assertIn("permission denied", self.server.psql("stock_read", "TABLE hr.salaries", "stock").stderr)
+        self.server.sql("REVOKE SELECT ON later_id_seq FROM stock_read", "stock")
         code, output = self.check(
             Proxy(self, "stock", database="stock", **{"role.read": "stock_read", "role.write": "stock_write"})
         )
         self.assertEqual(code, 0, output)
         self.assertIn("the role stock_read cannot read 1 table: hr.salaries. ", output)
+        self.assertIn("as the role stock_read, which cannot read the sequence public.later_id_seq: ", output)
+        self.assertNotIn("as the role stock_write, which", output)
 
     def test_checks_pass_after_an_administrator_without_superuser_has_run_their_statements(self):
         managed = self.enterContext(Postgres())

@@ -102,6 +102,12 @@ static const char *const of_tables[] = {
     " and not exists (select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e')"
     " and not (has_schema_privilege(r.oid, n.oid, 'USAGE') and has_any_column_privilege(r.oid, c.oid, 'SELECT'))"
     " having count(*) > 0",
+    "select format('pg_dump fails as the role %s, which cannot read the sequence %s%s: GRANT SELECT ON ALL SEQUENCES"
+    " in the schema', $1::text, min(s.oid::regclass::text), case when count(*) > 1 then ' and others' end)"
+    " from pg_roles r, pg_depend d join pg_class s on s.oid = d.objid and s.relkind = 'S'"
+    " where r.rolname = $1 and $2 <> '' and d.classid = 'pg_class'::regclass and d.refclassid = d.classid"
+    " and has_table_privilege(r.oid, d.refobjid, 'SELECT') and not has_table_privilege(r.oid, s.oid, 'SELECT')"
+    " having count(*) > 0",
 };
 static const char *const of_log[] = {
     "select 'the lines of the server''s log cannot be attributed to sessions, because users can change their"
