@@ -4,6 +4,7 @@
 The agent closes the client's TCP connection, so a proxy needs only the shipped configuration. Without CAP_NET_ADMIN,
 the test exits with 77."""
 
+import contextlib
 import itertools
 import json
 import signal
@@ -430,20 +431,55 @@ action = read
         request = {"subject": principal(name), "resource": resource, "action": "read", "connection": connection}
         return json.loads(fetch(self.agent_port, "/v1/check", JSON, "POST", json.dumps(request | fields))[2])
 
-    def test_a_lock_closes_a_connection_with_more_resources_than_are_tracked_individually(self):
-        self.cluster.request_active(resource="web/download/many/*", actions=["read"])
+    def open_full_connection(self):
+        """Returns a client whose further requests get wide sessions, and the parent of the resources that it uses."""
+        path = f"download/many{next(self.names)}"
+        self.cluster.request_active(resource=f"web/{path}/*", actions=["read"])
         self.grant("page")  # This waits until the agent has received both grants.
-        client, bystander = self.client(self.nginx_port), self.client(self.nginx_port)
-        for each in client, bystander:
-            self.assertEqual(each.ask("/download/many/first"), 200)
-            each.flow(send=False)
-        for number in range(EXACT_TIES_PER_CONNECTION + 10):
-            self.assertTrue(self.check_on(client, f"web/download/many/{number}")["permit"])
-        self.lock("web/download/another-grant")
-        self.assertTrue(self.check_on(client, "web/download/many/last")["permit"])
-        self.lock("web/download/many/last")
+        client = self.client(self.nginx_port)
+        self.assertEqual(client.ask(f"/{path}/first"), 200)
+        client.flow(send=False)
+        for number in range(EXACT_TIES_PER_CONNECTION):
+            self.assertTrue(self.check_on(client, f"web/{path}/{number}")["permit"])
+        return client, f"web/{path}"
+
+    def test_a_lock_closes_a_connection_with_more_resources_than_are_tracked_individually(self):
+        client, parent = self.open_full_connection()
+        bystander = self.client(self.nginx_port)
+        self.assertEqual(bystander.ask(f"{parent.removeprefix('web')}/first"), 200)
+        bystander.flow(send=False)
+        self.assertTrue(self.check_on(client, f"{parent}/last")["permit"])
+        self.lock(f"{parent}/last")
         self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S), "G5: the connection is open after an enforced lock")
-        self.assertTrue(self.check_on(bystander, "web/download/many/first")["permit"])
+        self.assertTrue(self.check_on(bystander, f"{parent}/first")["permit"])
+
+    def test_a_wide_session_survives_an_unrelated_lock(self):
+        client, _ = self.open_full_connection()
+        self.cluster.request_active(resource="web/partly-locked/*", actions=["read"])
+        self.lock("web/partly-locked/secret")
+        self.assertTrue(self.check_on(client, "web/partly-locked/public")["permit"])
+        self.assertEqual(self.check_on(client, "web/partly-locked/secret")["reason"], "LOCKED")
+        self.lock("web/unrelated")
+        self.assertTrue(self.check_on(client, "web/partly-locked/public")["permit"])
+
+    def test_a_wide_session_continues_under_an_extension(self):
+        for duration_ms in 3000, 12000, 48000:  # On a busy machine, the grant can expire before it is extended.
+            client, _ = self.open_full_connection()
+            parent = f"web/extended{next(self.names)}"
+            grant = self.cluster.request_active(resource=f"{parent}/*", actions=["read"], duration_ms=duration_ms)
+            with contextlib.suppress(grpc.RpcError):
+                is_allowed = self.check_on(client, f"{parent}/a", revision=grant.revision)["permit"]
+                request = dict(extends=grant.id, duration_ms=600_000, justification="more time")
+                extension = self.cluster.grants("dev1", "Request", **request).grant
+                self.cluster.grants("oncall", "Approve", grant_id=extension.id)
+                self.grant("page")
+                if is_allowed and time.time() < grant.deadline_ms / 1000 - 1:
+                    break
+        time.sleep(grant.deadline_ms / 1000 - time.time())
+        self.lock("web/after-the-expiry")  # This waits for all earlier terminations.
+        self.assertFalse(client.ended.wait(0.5))
+        self.lock(f"{parent}/a")
+        self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S), "G5: the connection is open after an enforced lock")
 
     # --- Connections that the agent cannot track
 

@@ -168,19 +168,28 @@ static bool has_invalid_token(void *arg, const struct lapse_guard_session *sessi
     return entry == NULL || entry->deadline_ms < atomic_load(&session->until_ms);
 }
 
-static bool is_locked(void *set, const struct lapse_guard_session *session)
+struct lock_change {
+    const struct guard_lock_set *current, *next;
+};
+
+/* A wide session contains no access to a resource that is already locked, because that access was denied. */
+static bool is_locked(void *arg, const struct lapse_guard_session *session)
 {
-    return guard_lock_set_denies(set, &session->query);
+    const struct lock_change *change = arg;
+    return session->is_wide ? guard_lock_set_newly_denies(change->next, change->current, &session->query)
+                            : guard_lock_set_denies(change->next, &session->query);
 }
 
-/* Terminates the sessions that `set` denies. `set` may be NULL. The caller holds the mutex. */
-static void terminate_locked(struct lapse_guard *guard, struct guard_lock_set *set, uint64_t revision, uint64_t barrier,
-                             const char *reason)
+/* Terminates the sessions that `set` denies, before it replaces the guard's lock set. `set` may be NULL. The caller
+ * holds the mutex. */
+static void terminate_locked(struct lapse_guard *guard, const struct guard_lock_set *set, uint64_t revision,
+                             uint64_t barrier, const char *reason)
 {
     const struct session_end end = {.reason = "LOCKED", .detail = reason, .revision = revision, .barrier = barrier};
     const struct session_time now = guard_session_time(guard);
     if (set != NULL)
-        guard_sessions_end_matching(&guard->sessions, is_locked, set, &end, &now);
+        guard_sessions_end_matching(&guard->sessions, is_locked, &(struct lock_change){guard->lock_set, set}, &end,
+                                    &now);
 }
 
 /* Rebuilds the lock set, and terminates the sessions that it denies. The caller holds the mutex under which sessions
@@ -188,9 +197,9 @@ static void terminate_locked(struct lapse_guard *guard, struct guard_lock_set *s
 static struct guard_lock_set *apply_locks(struct lapse_guard *guard, uint64_t revision, uint64_t barrier,
                                           const char *reason)
 {
-    struct guard_lock_set *old = guard->lock_set;
-    guard->lock_set = guard_locks_set(guard->locks);
-    terminate_locked(guard, guard->lock_set, revision, barrier, reason);
+    struct guard_lock_set *old = guard->lock_set, *set = guard_locks_set(guard->locks);
+    terminate_locked(guard, set, revision, barrier, reason);
+    guard->lock_set = set;
     return old;
 }
 
@@ -499,15 +508,18 @@ static void run_iteration_task(struct client_task *task)
 
 /* Finds another cached grant under which the session can continue. The search needs no contact with the cluster, just
  * as a session continues under its own grant without contact. A session with a token never moves, because a token
- * belongs to one grant. */
-static bool find_grant(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant)
+ * belongs to one grant. Only an extension is certain to allow all accesses of a wide session. */
+static bool find_grant(void *arg, const struct lapse_guard_session *session, int64_t time_ms,
+                       struct session_grant *grant)
 {
     const struct lapse_guard *guard = arg;
+    const struct grant_query *query = &session->query;
     if (query->token_sha256.len > 0)
         return false;
-    const struct guard_match match = guard->sessions.has_had_lease
-                                         ? guard_cache_find(guard->cache, query, time_ms)
-                                         : guard_cache_find_extension(guard->cache, query, time_ms, grant->id);
+    const struct guard_match match =
+        guard->sessions.has_had_lease && !session->is_wide
+            ? guard_cache_find(guard->cache, query, time_ms)
+            : guard_cache_find_extension(guard->cache, query, session->is_wide, time_ms, grant->id);
     if (match.entry == NULL || match.verdict != GRANT_ALLOWS || match.entry->max_uses > 0)
         return false;
     grant->deadline_ms = match.entry->deadline_ms;

@@ -5,9 +5,9 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/guard/deferred_sessions.h"
-#include "client/lib/guard/wide_sessions.h"
 #include "client/lib/guard/ending_times.h"
 #include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/wide_sessions.h"
 #include "proto/grant/identifiers.h"
 
 #define FORKED "a guard cannot be used in a forked process; fork first, then open a guard in each child"
@@ -115,6 +115,7 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
                                       .data = options->data,
                                       .login_signer = options->query.login_signer,
                                       .pinned = options->pinned,
+                                      .is_wide = is_wide,
                                       .unrecorded = options->unrecorded || adopts_denied,
                                       .record_us = delay_ms == 0 ? 0 : now.us + delay_ms * 1000LL};
         struct session_grant grant = {.id = named};
@@ -193,7 +194,7 @@ lapse_result guard_session_begin_wide(struct lapse_guard *guard, const struct la
                                       struct lapse_guard_decision *decision, struct lapse_guard_session **session,
                                       struct lapse_error *error)
 {
-    CHECK(options->pinned && !options->adopts);
+    CHECK(!options->adopts);
     return begin_session(guard, options, 0, true, decision, session, error);
 }
 

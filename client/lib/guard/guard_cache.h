@@ -141,9 +141,10 @@ bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant,
 struct guard_entry *guard_cache_get(const struct guard_cache *cache, struct grant_id id);
 /* Returns true if the cached grant `later` extends the grant `earlier`, directly or through other cached grants. */
 bool guard_cache_extends(const struct guard_cache *cache, struct grant_id later, struct grant_id earlier);
-/* Like guard_cache_find, but considers only the grants that extend the grant `earlier`. */
+/* Like guard_cache_find, but considers only the grants that extend the grant `earlier`. With `is_wide`, the
+ * query's resource may be a subtree. */
 struct guard_match guard_cache_find_extension(const struct guard_cache *cache, const struct grant_query *query,
-                                              int64_t now_ms, struct grant_id earlier);
+                                              bool is_wide, int64_t now_ms, struct grant_id earlier);
 /* Calls `missing` for each grant that is in `cache` but not in `other`. */
 void guard_cache_each_missing(const struct guard_cache *cache, const struct guard_cache *other, guard_ended_cb missing,
                               void *arg);

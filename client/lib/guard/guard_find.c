@@ -138,7 +138,7 @@ struct guard_match guard_cache_find(const struct guard_cache *cache, const struc
 }
 
 struct guard_match guard_cache_find_extension(const struct guard_cache *cache, const struct grant_query *query,
-                                              int64_t now_ms, struct grant_id earlier)
+                                              bool is_wide, int64_t now_ms, struct grant_id earlier)
 {
     const struct guard_table *table = atomic_load(&cache->table);
     struct guard_match best = {NULL, GRANT_NOT_ACTIVE};
@@ -146,7 +146,7 @@ struct guard_match guard_cache_find_extension(const struct guard_cache *cache, c
     struct patterns patterns;
     struct grant_id id;
 
-    if (!lapse_is_ok(resource_validate(query->resource, false, NULL)))
+    if (!lapse_is_ok(resource_validate(query->resource, is_wide, NULL)))
         return best;
     hash_patterns(cache, table, query, &patterns);
     clear_grant(&grant);

@@ -315,3 +315,22 @@ bool guard_lock_set_denies(const struct guard_lock_set *set, const struct grant_
     return query->resource.data[query->resource.len - 1] == '*' ? denied_by_subtree(set, query)
                                                                 : denied_by_path(set, query);
 }
+
+static bool has_lock(const struct guard_lock_set *set, const struct guard_set_lock *lock)
+{
+    for (uint32_t slot = (uint32_t)lock->hash & set->mask; set->slots[slot] != 0; slot = (slot + 1) & set->mask) {
+        const struct guard_set_lock *other = &set->locks[set->slots[slot] - 1];
+        if (other->kind == lock->kind && slice_equal(other->target, lock->target))
+            return true;
+    }
+    return false;
+}
+
+bool guard_lock_set_newly_denies(const struct guard_lock_set *set, const struct guard_lock_set *earlier,
+                                 const struct grant_query *query)
+{
+    bool denied = set->n_named > 0 && denied_by_name(set, query);
+    for (uint32_t i = set->n_named; i < set->n && !denied; i++)
+        denied = entry_denies(&set->locks[i], query) && (earlier == NULL || !has_lock(earlier, &set->locks[i]));
+    return denied;
+}

@@ -50,5 +50,9 @@ void guard_lock_set_free(struct guard_lock_set *set);
 bool guard_lock_set_denies(const struct guard_lock_set *set, const struct grant_query *query);
 /* Returns true if this one lock, which need not be in a set, denies the query. */
 bool guard_lock_denies(const struct lapse_lock *lock, const struct grant_query *query);
+/* Like guard_lock_set_denies, but ignores the resource locks whose target is also locked in `earlier`, which may be
+ * NULL. */
+bool guard_lock_set_newly_denies(const struct guard_lock_set *set, const struct guard_lock_set *earlier,
+                                 const struct grant_query *query);
 
 #endif

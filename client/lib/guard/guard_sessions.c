@@ -106,7 +106,7 @@ int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
 {
     struct session_grant grant = {session->group->grant, session->group->deadline_ms};
     for (int i = 0; i < FOLLOWERS_MAX && !session->pinned; i++)
-        if (!sessions->options.find(sessions->options.arg, &session->query, grant.deadline_ms, &grant))
+        if (!sessions->options.find(sessions->options.arg, session, grant.deadline_ms, &grant))
             break;
     return token_deadline_ms(grant.deadline_ms, session->token_until_ms);
 }
@@ -250,7 +250,7 @@ static bool move_session(struct guard_sessions *sessions, struct lapse_guard_ses
 {
     struct session_grant grant = {session->group->grant, session->group->deadline_ms};
     if (!end->moves || session->pinned || session->phase != SESSION_OPEN || atomic_load(&session->until_ms) == 0 ||
-        !sessions->options.find(sessions->options.arg, &session->query, time_ms, &grant))
+        !sessions->options.find(sessions->options.arg, session, time_ms, &grant))
         return false;
     guard_sessions_move(sessions, session, &grant, end->revision == 0, time_ms);
     return true;
@@ -432,6 +432,7 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     CHECK(RAND_bytes(session->id, sizeof session->id) == 1);
     session->data = terms->data;
     session->pinned = terms->pinned;
+    session->is_wide = terms->is_wide;
     session->login_signer = terms->login_signer;
     session->started_ms = time_ms;
     session->unrecorded = terms->unrecorded;

@@ -74,7 +74,8 @@ struct session_grant {
 };
 /* Replaces `grant` with a grant without `max_uses` under which its session may continue at cluster time `time_ms`.
  * Returns false if there is none. */
-typedef bool (*session_find)(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant);
+typedef bool (*session_find)(void *arg, const struct lapse_guard_session *session, int64_t time_ms,
+                             struct session_grant *grant);
 
 /* Bit flags for the pending callbacks of a session. SESSION_CALL_TERMINATE stands for on_terminate_session. */
 enum session_call { SESSION_CALL_TERMINATE = 1, SESSION_CALL_MOVE = 2, SESSION_CALL_WARN = 4 };
@@ -84,6 +85,7 @@ struct lapse_guard_session {
     void *data;
     uint8_t id[SESSION_ID_SIZE];
     bool pinned;               /* The session never moves by itself. */
+    bool is_wide;              /* See wide_sessions.h. */
     bool unrecorded;           /* The session is not reported to the cluster, or not yet. */
     _Atomic(int64_t) until_ms; /* The grant's deadline; 0 if the session must be terminated. Read without the lock. */
     struct grant_query query;  /* The query that admitted the session. It points into `strings`. */
@@ -199,7 +201,7 @@ struct session_terms {
     const char *description;         /* The description for the audit log; the session keeps a copy. */
     void *data;
     uint64_t login_signer;
-    bool pinned, unrecorded;
+    bool pinned, is_wide, unrecorded;
     int64_t record_us; /* If not 0, the session is deferred until this local time. Ignored with `unrecorded`. */
 };
 /* Starts a session. Returns NULL if too many sessions are open, or if the subject has used up its share. */

@@ -360,14 +360,13 @@ static struct tie *tie_begin(struct connections *connections, struct connection 
     struct lapse_guard_decision *decision = admission->decision;
     uint32_t *share = &connections->shares[admission->subject_hash % BUCKETS];
     const bool is_exact = allows_exact_tie(connections, connection, admission, *share);
-    const bool is_pinned = admission->is_counted || !is_exact;
     struct tie *tie = mem_calloc(1, sizeof *tie);
     *tie = (struct tie){.owner = connections, .connection = connection, .id = ++connections->last_tie_id};
     memcpy(tie->grant, decision->grant, sizeof tie->grant);
     struct lapse_guard_session_options options = {.query = *admission->query,
-                                                  .grant = is_pinned ? tie->grant : NULL,
+                                                  .grant = admission->is_counted || !is_exact ? tie->grant : NULL,
                                                   .data = tie,
-                                                  .pinned = is_pinned,
+                                                  .pinned = admission->is_counted,
                                                   .unrecorded = true};
     options.query.dry_run = true; /* The preceding check has already counted a use of the grant. */
     if (!lapse_is_ok(is_exact
