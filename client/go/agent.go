@@ -9,7 +9,7 @@
 // are counted as uses of their grant.
 //
 // The package fails closed. If the agent exits or is silent for 5 seconds, all sessions are terminated. New sessions
-// are denied until those sessions are closed and the agent is reachable again.
+// are denied until the agent is reachable again.
 package lapse
 
 import (
@@ -75,8 +75,12 @@ type Agent struct {
 	stop     context.CancelFunc
 	stopped  chan struct{}
 
-	mu  sync.Mutex
-	run *run // The current run, or nil while new sessions are denied.
+	mu       sync.Mutex
+	run      *run // The current run, or nil while new sessions are denied.
+	latest   *run // The latest run, also if it is over.
+	sequence uint64
+	// The sessions that are open or whose confirmation is in progress. A session that is not closed outlives its run.
+	sessions map[string]*Session
 }
 
 // A run is one registration of the program at the agent. It lasts as long as its event stream.
@@ -84,12 +88,11 @@ type run struct {
 	id      string
 	version int             // The version of the agent's protocol, or 0 for an agent of release 0.5.0.
 	lost    context.Context // Done when the event stream has closed.
-	open    sync.WaitGroup  // Counts the sessions that are open or whose confirmation is in progress.
+	open    sync.WaitGroup  // Counts the run's entries in Agent.sessions.
+	drained chan struct{}   // Closed when the sessions of this run and of all earlier runs are confirmed.
 	flush   chan struct{}   // Requests that the next batch of confirmations is sent without delay.
 
 	// Agent.mu protects the remaining fields.
-	sequence     uint64
-	sessions     map[string]*Session
 	closed       []string // The names of the closed sessions that are not in a batch yet.
 	isConfirming bool     // Agent.confirmBatches is running.
 }
@@ -133,7 +136,7 @@ func newAgent(config Config) (*Agent, error) {
 	if config.ErrorLog == nil {
 		config.ErrorLog = log.Default()
 	}
-	a := &Agent{config: config, url: "http://localhost", stopped: make(chan struct{})}
+	a := &Agent{config: config, url: "http://localhost", stopped: make(chan struct{}), sessions: map[string]*Session{}}
 	network, address := "unix", strings.TrimPrefix(config.Address, "unix:")
 	if address == config.Address {
 		parsed, err := url.Parse(address)
@@ -175,14 +178,20 @@ func (a *Agent) maintainRegistration(registered chan<- struct{}) {
 		}
 		logged = fmt.Sprint(err)
 	}
+	if a.latest != nil {
+		<-a.latest.drained
+	}
 }
 
-// serveRun registers the program, and returns nil once the run is over and all its sessions are closed.
-// The next registration confirms those sessions, so it must not start earlier.
+// serveRun registers the program, and returns nil once the run is over. An ordinary registration confirms all earlier
+// sessions. If one is still open, the run is draining instead, so that a single handler cannot cause an outage.
 func (a *Agent) serveRun(registered chan<- struct{}) error {
 	lost, disconnect := context.WithCancel(context.Background())
 	defer disconnect()
-	stream, err := a.openStream(lost, disconnect)
+	a.mu.Lock()
+	earlier, isDraining := a.latest, len(a.sessions) > 0
+	a.mu.Unlock()
+	stream, err := a.openStream(lost, disconnect, isDraining)
 	if err != nil {
 		return err
 	}
@@ -191,10 +200,20 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 	if err != nil {
 		return err
 	}
-	r := &run{id: greeting.Program, version: greeting.Version, lost: lost, flush: make(chan struct{}, 1), sessions: map[string]*Session{}}
+	r := &run{id: greeting.Program, version: greeting.Version, lost: lost}
+	r.flush, r.drained = make(chan struct{}, 1), make(chan struct{})
 	a.mu.Lock()
-	a.run = r
+	r.open.Add(1) // terminateRun releases this count, after which the run gets no new sessions.
+	a.run, a.latest = r, r
 	a.mu.Unlock()
+	go func() {
+		if isDraining {
+			<-earlier.drained
+			a.report(r, "drained", true)
+		}
+		r.open.Wait()
+		close(r.drained)
+	}()
 	select {
 	case registered <- struct{}{}:
 	default:
@@ -207,12 +226,12 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 	}()
 	select {
 	case err := <-failed:
-		a.config.ErrorLog.Printf("lapse: lost the agent; denying access until all sessions are closed and the agent is back: %v", err)
+		a.config.ErrorLog.Printf("lapse: lost the agent; denying access meanwhile: %v", err)
 		a.terminateRun(r, "AGENT_LOST")
 	case <-a.stopping.Done():
 		a.terminateRun(r, "SHUTDOWN")
+		<-r.drained
 	}
-	r.open.Wait()
 	return nil
 }
 
@@ -228,10 +247,10 @@ func (a *Agent) dispatchEvents(r *run, stream *eventStream) error {
 		}
 		a.mu.Lock()
 		for _, name := range event.Connections {
-			if session := r.sessions[name]; session != nil {
+			if session := a.sessions[name]; session != nil {
 				go session.terminate(&TerminatedError{Reason: event.Reason, Detail: event.Detail})
 			} else {
-				a.queueConfirmation(r, name) // The agent has allowed a check whose response was lost.
+				a.queueConfirmation(r, name) // The response to the check, or the confirmation, was lost.
 			}
 		}
 		a.mu.Unlock()
@@ -243,7 +262,8 @@ func (a *Agent) terminateRun(r *run, reason string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.run = nil
-	for _, session := range r.sessions {
+	r.open.Done()
+	for _, session := range a.sessions {
 		go session.terminate(&TerminatedError{Reason: reason})
 	}
 }
@@ -285,27 +305,38 @@ func (a *Agent) confirmBatches(r *run) {
 	}
 }
 
-// confirm reports that sessions are closed, and removes them from the run. ended is their names in the form that the
-// agent accepts. It retries until the agent has accepted the report or the run is over.
+// confirm reports that sessions are closed, and removes them. ended is their names in the form that the agent accepts.
+// Between two runs, the sessions are only removed. The next run then confirms them, either by its registration or when
+// its stream names them.
 func (a *Agent) confirm(r *run, ended any, names []string) {
-	for ; r.lost.Err() == nil; sleep(r.lost, retryInterval) {
-		status, _, err := a.post(r, a.confirmations, "/v1/connections", map[string]any{"program": r.id, "ended": ended})
-		if err == nil && status == http.StatusOK {
-			break
-		}
-	}
+	isAccepted := a.report(r, "ended", ended)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, name := range names {
-		r.remove(name)
+		if isAccepted || r == a.latest {
+			a.remove(name)
+		} else {
+			a.queueConfirmation(a.latest, name)
+		}
 	}
 }
 
-// remove removes a session, if the run has one with this name. The caller holds Agent.mu.
-func (r *run) remove(name string) {
-	if r.sessions[name] != nil {
-		delete(r.sessions, name)
-		r.open.Done()
+// report sends a report with one field. It retries until that succeeds, and returns false once the run is over.
+func (a *Agent) report(r *run, field string, value any) bool {
+	for ; r.lost.Err() == nil; sleep(r.lost, retryInterval) {
+		status, _, err := a.post(r, a.confirmations, "/v1/connections", map[string]any{"program": r.id, field: value})
+		if err == nil && status == http.StatusOK {
+			return true
+		}
+	}
+	return false
+}
+
+// remove removes the session with this name, if there is one. The caller holds a.mu.
+func (a *Agent) remove(name string) {
+	if session := a.sessions[name]; session != nil {
+		delete(a.sessions, name)
+		session.run.open.Done()
 	}
 }
 
@@ -352,8 +383,13 @@ type eventStream struct {
 }
 
 // openStream opens the event stream. It calls cancel, which must cancel ctx, when the agent is silent.
-func (a *Agent) openStream(ctx context.Context, cancel func()) (*eventStream, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, a.url+"/v1/connections?version=2&program="+url.QueryEscape(a.config.Program), nil)
+func (a *Agent) openStream(ctx context.Context, cancel func(), isDraining bool) (*eventStream, error) {
+	parameter := "program"
+	if isDraining {
+		parameter = "draining"
+	}
+	query := url.Values{"version": {"2"}, parameter: {a.config.Program}}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, a.url+"/v1/connections?"+query.Encode(), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -124,9 +124,9 @@ func (a *Agent) register(s *Session, address string) bool {
 	if s.run = a.run; s.run == nil {
 		return false
 	}
-	s.run.sequence++
-	s.name = strings.TrimSpace(fmt.Sprintf("%s #%d", address, s.run.sequence))
-	s.run.sessions[s.name] = s
+	a.sequence++
+	s.name = strings.TrimSpace(fmt.Sprintf("%s #%d", address, a.sequence))
+	a.sessions[s.name] = s
 	s.run.open.Add(1)
 	return true
 }
@@ -223,7 +223,7 @@ func (s *Session) release(needsConfirmation bool) {
 	case !needsConfirmation:
 		s.agent.mu.Lock()
 		defer s.agent.mu.Unlock()
-		s.run.remove(s.name)
+		s.agent.remove(s.name)
 	case s.upstreams.isDrained():
 		s.confirm(s.err != nil)
 	default:

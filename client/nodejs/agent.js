@@ -91,15 +91,17 @@ async function* readEvents(response) {
   }
 }
 
-class Run {
-  id;
+// The program's sessions. A session whose handler does not finish outlives its run.
+class Registry {
+  id; // The ID of the current run, or undefined between two runs.
   isBatched = false; // False for an agent of release 0.5.0.
-  isLost = false;
   sessions = new Map(); // The sessions that are open or whose confirmation is in progress, by name.
+  #earlier; // While the run is draining, the names of the sessions of earlier runs.
+  #drainedReport;
   #target;
   #onError;
   #sequence = 0;
-  #onDrained;
+  #onConfirmed;
   #closed = []; // The names of the closed sessions that are not in a batch yet.
   #batchTimer;
   #isFlushing = false;
@@ -162,28 +164,49 @@ class Run {
     });
   }
 
-  // Terminates all sessions, and resolves when they are closed.
-  async drain(reason) {
+  terminateAll(reason) {
     this.sessions.forEach((session) => session[terminate](reason));
-    if (this.sessions.size > 0) await new Promise((resolve) => (this.#onDrained = resolve));
+  }
+
+  async waitConfirmed() {
+    if (this.sessions.size > 0) await new Promise((resolve) => (this.#onConfirmed = resolve));
+    await this.#drainedReport;
+  }
+
+  startRun({ program, version }, isDraining) {
+    this.id = program;
+    this.isBatched = version >= BATCH_VERSION;
+    this.#earlier = isDraining ? new Set(this.sessions.keys()) : undefined;
+    this.#reportIfDrained();
   }
 
   disconnect() {
-    this.isLost = true;
+    this.id = this.#earlier = undefined;
     this.#checks.destroy();
     this.#confirmations.destroy();
   }
 
-  // Reports that one session or an array of sessions is closed. Retries until the agent has accepted the report or the
-  // run is over.
+  // Reports that one session or an array of sessions is closed. Between two runs, the sessions are only removed. The
+  // next run then confirms them, either by its registration or when its stream names them.
   async #confirm(ended) {
-    while (!this.isLost) {
-      const message = { program: this.id, ended };
-      const response = await this.#post(this.#confirmations, "/v1/connections", message).catch(() => {});
-      if (response?.status === 200) break;
-      await sleep(RETRY_INTERVAL_MS);
-    }
+    while (this.id && !(await this.#report({ program: this.id, ended }))) await sleep(RETRY_INTERVAL_MS);
     for (const name of [ended].flat()) this.#remove(name);
+  }
+
+  // Reports once per draining run that the sessions of all earlier runs are closed.
+  #reportIfDrained() {
+    if (this.#earlier?.size !== 0) return;
+    this.#earlier = undefined;
+    const send = async (program) => {
+      while (this.id === program && !(await this.#report({ program, drained: true }))) await sleep(RETRY_INTERVAL_MS);
+    };
+    this.#drainedReport = send(this.id);
+  }
+
+  // Returns true if the agent has accepted the report.
+  async #report(message) {
+    const response = await this.#post(this.#confirmations, "/v1/connections", message).catch(() => {});
+    return response?.status === 200;
   }
 
   async #record(name) {
@@ -198,7 +221,9 @@ class Run {
 
   #remove(name) {
     this.sessions.delete(name);
-    if (this.sessions.size === 0) this.#onDrained?.();
+    this.#earlier?.delete(name);
+    this.#reportIfDrained();
+    if (this.sessions.size === 0) this.#onConfirmed?.();
   }
 
   async #check(message) {
@@ -233,19 +258,20 @@ class Run {
 
 class Agent {
   #options;
-  #run; // The current run, or undefined while new sessions are denied.
+  #registry;
   #isClosing = false;
   #onClosing;
   #closed;
 
   constructor(options) {
     this.#options = options;
+    this.#registry = new Registry(options);
     this.#closed = this.#maintainRegistration();
   }
 
   async begin(access) {
-    if (!this.#run || this.#isClosing) throw new UnavailableError("the program is not connected to the agent");
-    return this.#run.begin(access);
+    if (!this.#registry.id || this.#isClosing) throw new UnavailableError("the program is not connected to the agent");
+    return this.#registry.begin(access);
   }
 
   close() {
@@ -266,65 +292,54 @@ class Agent {
       reported = error?.message;
       if (!this.#isClosing) await sleep(RETRY_INTERVAL_MS);
     }
+    await this.#registry.waitConfirmed();
     await once(this.#options.lock.close(), "close");
   }
 
-  // Registers the program, and resolves once the run is over and all its sessions are closed.
-  // The next registration confirms those sessions, so it must not start earlier.
+  // Registers the program, and resolves once the run is over. An ordinary registration confirms all earlier sessions.
+  // If one is still open, the run is draining instead, so that a single handler cannot cause an outage.
   async #serveRun() {
     const { program, target } = this.#options;
-    const run = new Run(this.#options);
+    const registry = this.#registry;
+    const isDraining = registry.sessions.size > 0;
     const request = http.get({
       ...target,
       agent: false,
       timeout: SILENCE_TIMEOUT_MS,
-      path: `/v1/connections?version=2&program=${encodeURIComponent(program)}`,
+      path: `/v1/connections?version=2&${isDraining ? "draining" : "program"}=${encodeURIComponent(program)}`,
     });
-    const error = await new Promise((resolve) => {
-      const fail = (error) => {
-        run.disconnect();
-        resolve(error);
-      };
-      this.#onClosing = resolve;
+    const failed = new Promise((resolve) => {
       request
-        .on("error", fail)
-        .on("timeout", () => fail(new Error(`the agent was silent for ${SILENCE_TIMEOUT_MS} ms`)));
-      request.on("response", (response) => this.#dispatchEvents(run, response).catch(fail));
+        .on("error", resolve)
+        .on("timeout", () => resolve(new Error(`the agent was silent for ${SILENCE_TIMEOUT_MS} ms`)))
+        .on("response", (response) => this.#dispatchEvents(request, response, isDraining).catch(resolve));
     });
-    this.#run = undefined;
-    const drained = run.drain(error ? "AGENT_LOST" : "SHUTDOWN");
-    if (error && run.id) {
-      this[reportError](
-        new UnavailableError(
-          `lost the agent; denying access until all sessions are closed and the agent is back: ${error.message}`,
-        ),
-      );
-    }
-    await drained;
+    const error = await Promise.race([failed, new Promise((resolve) => (this.#onClosing = resolve))]);
+    registry.terminateAll(error ? "AGENT_LOST" : "SHUTDOWN");
+    if (!error) await Promise.race([registry.waitConfirmed(), failed]);
+    const wasRegistered = registry.id !== undefined;
     request.destroy();
-    run.disconnect();
-    if (error && !run.id) throw error;
+    registry.disconnect();
+    if (error && !wasRegistered) throw error;
+    if (error) this[reportError](new UnavailableError(`lost the agent; denying access meanwhile: ${error.message}`));
   }
 
   // Terminates each session that the stream names. Rejects with the error that closed the stream.
-  async #dispatchEvents(run, response) {
+  async #dispatchEvents(request, response, isDraining) {
     if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}: ${await readBody(response)}`);
-    for await (const { program, version, connection, connections = [connection], reason, detail } of readEvents(
-      response,
-    )) {
-      if (run.isLost) break;
-      if (program) {
-        run.id = program;
-        run.isBatched = version >= BATCH_VERSION;
-        this.#run = run;
+    const registry = this.#registry;
+    for await (const event of readEvents(response)) {
+      if (request.destroyed) break;
+      if (event.program) {
+        registry.startRun(event, isDraining);
         this.#options.onRegistered();
         continue;
       }
-      for (const name of connections) {
-        if (run.sessions.has(name)) run.sessions.get(name)[terminate](reason, detail);
-        else run.queueConfirmation(name); // The agent has allowed a check whose response was lost.
+      for (const name of event.connections ?? [event.connection]) {
+        if (registry.sessions.has(name)) registry.sessions.get(name)[terminate](event.reason, event.detail);
+        else registry.queueConfirmation(name); // The response to the check, or the confirmation, was lost.
       }
-      run.flush(); // Some of the sessions may be closed already.
+      registry.flush(); // Some of the sessions may be closed already.
     }
     throw new Error("the agent closed the event stream");
   }

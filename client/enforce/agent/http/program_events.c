@@ -80,7 +80,10 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
                                      struct visitors *visitors, struct visitor *visitor)
 {
     struct lapse_error error;
-    const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "program");
+    /* This parameter replaces "program", so that an agent of release 0.5.0 rejects it instead of ignoring it. */
+    const char *draining = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "draining");
+    const char *name =
+        draining != NULL ? draining : MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "program");
     const char *id = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Last-Event-ID");
     const char *version = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "version");
     if (programs == NULL)
@@ -92,7 +95,8 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
     *events = (struct events){.stream = {.rest = suspend_stream,
                                          .wake = resume_stream,
                                          .arg = events,
-                                         .is_batched = version != NULL && atoi(version) >= 2},
+                                         .is_batched = version != NULL && atoi(version) >= 2,
+                                         .is_draining = draining != NULL},
                               .programs = programs,
                               .connection = connection,
                               .visitors = visitors,
@@ -129,7 +133,7 @@ static lapse_result confirm_connections(struct programs *programs, const char *p
 enum MHD_Result program_events_update(struct MHD_Connection *connection, struct programs *programs, struct slice body)
 {
     const char *program, *recorded, *response = NULL;
-    json_t *ended;
+    json_t *ended, *drained;
     struct lapse_error error;
     lapse_result result;
     if (programs == NULL)
@@ -141,10 +145,14 @@ enum MHD_Result program_events_update(struct MHD_Connection *connection, struct 
     } else if (json_unpack(json, "{s:s,s:s!}", "program", &program, "record", &recorded) == 0) {
         result = programs_record(programs, program, recorded, &error);
         response = "{\"recorded\":true}";
+    } else if (json_unpack(json, "{s:s,s:o!}", "program", &program, "drained", &drained) == 0 &&
+               json_is_true(drained)) {
+        result = programs_drained(programs, program, &error);
+        response = "{\"drained\":true}";
     } else {
         result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT,
-                            "invalid request body; expected {\"program\": ID, \"ended\": [NAME, ...]} or {\"program\": "
-                            "ID, \"record\": NAME}");
+                            "invalid request body; expected \"program\": ID, and one of \"ended\": [NAME, ...], "
+                            "\"record\": NAME and \"drained\": true");
     }
     json_decref(json);
     return lapse_is_ok(result) ? http_answer_evaluated(connection, response)

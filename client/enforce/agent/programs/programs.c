@@ -28,6 +28,8 @@
 #define DRAIN_TIMEOUT_US 3000000
 #define DRAIN_POLL_US 10000
 
+#define UNKNOWN_ID "no program has this ID; open an event stream at /v1/connections"
+
 struct program;
 
 struct connection {
@@ -57,6 +59,7 @@ struct program {
     struct program_stream *stream;  /* NULL if the program is disconnected. */
     int64_t disconnected_us;        /* The time at which the program disconnected. */
     bool needs_greeting, pings;     /* The stream has to send the ID, or a keepalive. */
+    bool is_draining;               /* Connections that another agent admitted may still be open. */
     bool has_warned;
     uint32_t n;
     struct connection_list connections;
@@ -72,7 +75,7 @@ struct programs {
     /* Protects the members below. The guard's callback acquires it too, so it is never held during a call into the
      * guard that can wait for a callback. */
     pthread_mutex_t lock;
-    bool is_draining; /* New connections are denied, because the agent is about to stop. */
+    bool denies_connections; /* New connections are denied, because the agent is about to stop. */
     bool stopping;
     bool is_scanning; /* the guard has requested a scan, and it is not complete */
     LIST_HEAD(, program) all;
@@ -172,7 +175,7 @@ static struct program *add_program(struct programs *programs, const char *name)
 /* Frees a disconnected program that has no connections left to wait for. */
 static void drop_if_unused(struct programs *programs, struct program *program)
 {
-    if (program->stream != NULL || program->n > 0 || program->id[0] == '\0')
+    if (program->stream != NULL || program->n > 0 || program->id[0] == '\0' || program->is_draining)
         return;
     program_file_remove(programs->directory, program->name);
     LIST_REMOVE(program, entry);
@@ -208,9 +211,11 @@ static lapse_result register_program(struct programs *programs, const char *name
     return result;
 }
 
-/* Starts a new run of a program, with a new ID. By starting a run, the program asserts that the connections of its
- * previous run are closed. */
-static lapse_result begin_run(struct programs *programs, const char *name, struct program **program,
+static void request_termination(struct connection *connection, const struct lapse_guard_termination *ending);
+
+/* Starts a new run of a program, with a new ID. The program thereby asserts that the connections of its previous run
+ * are closed. A draining program receives their names instead, and confirms each one. */
+static lapse_result begin_run(struct programs *programs, const char *name, bool is_draining, struct program **program,
                               struct connection_list *over, struct lapse_error *error)
 {
     uint8_t random[(AGENT_PROGRAM_ID_SIZE - 1) / 2];
@@ -224,9 +229,19 @@ static lapse_result begin_run(struct programs *programs, const char *name, struc
         result = register_program(programs, name, program, error);
     if (!lapse_is_ok(result))
         return result;
-    log_info("program registered", LOG_STR("program", name), LOG_U64("ended_connections", (*program)->n));
-    while (!LIST_EMPTY(&(*program)->connections))
-        unlink_connection(LIST_FIRST(&(*program)->connections), over);
+    const struct lapse_guard_termination ending = {
+        .reason = "ENDED", .detail = "the program has started a new run", .grant = ""};
+    struct connection *connection;
+    if (is_draining) {
+        log_warn("program registered before closing the connections of its earlier run", LOG_STR("program", name));
+        LIST_FOREACH (connection, &(*program)->connections, in_program)
+            request_termination(connection, &ending);
+    } else {
+        log_info("program registered", LOG_STR("program", name), LOG_U64("ended_connections", (*program)->n));
+        while ((connection = LIST_FIRST(&(*program)->connections)) != NULL)
+            unlink_connection(connection, over);
+    }
+    (*program)->is_draining = is_draining;
     random_bytes(random, sizeof random);
     slice_to_hex(slice_of(random, sizeof random), (*program)->id);
     return result;
@@ -241,7 +256,7 @@ static lapse_result attach_stream(struct programs *programs, const char *name, c
     if (programs->stopping)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the agent is stopping");
     if (id == NULL || *id == '\0')
-        result = begin_run(programs, name, &program, over, error);
+        result = begin_run(programs, name, stream->is_draining, &program, over, error);
     else if (program == NULL || strcmp(program->id, id) != 0)
         result = lapse_fail(
             error, LAPSE_NOT_FOUND,
@@ -267,8 +282,8 @@ static void add_saved_program(void *arg, const char *name)
         (void)add_program(arg, name);
 }
 
-/* Returns true if each program in the directory has begun a run with this agent. A program does that only after it has
- * closed all connections that other agents admitted. */
+/* Returns true if each program in the directory has confirmed that the connections that other agents admitted are
+ * closed. */
 static bool have_all_returned(struct programs *programs)
 {
     const struct program *program;
@@ -276,7 +291,7 @@ static bool have_all_returned(struct programs *programs)
     if (!lapse_is_ok(program_files_load(programs->directory, add_saved_program, programs, &error)))
         return false;
     LIST_FOREACH (program, &programs->all, entry)
-        if (program->id[0] == '\0')
+        if (program->id[0] == '\0' || program->is_draining)
             return false;
     return true;
 }
@@ -408,7 +423,7 @@ static struct connection *reserve_connection(struct programs *programs, const st
                                              const char **why)
 {
     struct program *program = find_id(programs, question->program);
-    if (programs->is_draining) {
+    if (programs->denies_connections) {
         *why = "the agent is stopping";
     } else if (question->program[0] == '\0') {
         *why = "this agent requires \"program\" and \"connection\" in each check; get a program ID from GET "
@@ -505,7 +520,7 @@ lapse_result programs_ended(struct programs *programs, const char *id, const cha
     struct program *program = find_id(programs, id);
     struct connection *connection = program == NULL ? NULL : find_connection(programs, program, name);
     if (program == NULL)
-        result = lapse_fail(error, LAPSE_NOT_FOUND, "no program has this ID; open an event stream at /v1/connections");
+        result = lapse_fail(error, LAPSE_NOT_FOUND, UNKNOWN_ID);
     if (connection != NULL) {
         unlink_connection(connection, &over);
         drop_if_unused(programs, program);
@@ -513,6 +528,20 @@ lapse_result programs_ended(struct programs *programs, const char *id, const cha
     pthread_mutex_unlock(&programs->lock);
     release_connections(&over);
     return result;
+}
+
+lapse_result programs_drained(struct programs *programs, const char *id, struct lapse_error *error)
+{
+    pthread_mutex_lock(&programs->lock);
+    struct program *program = find_id(programs, id);
+    const bool is_known = program != NULL;
+    if (is_known) {
+        program->is_draining = false;
+        drop_if_unused(programs, program);
+    }
+    pthread_mutex_unlock(&programs->lock);
+    continue_scan(programs);
+    return is_known ? lapse_ok() : lapse_fail(error, LAPSE_NOT_FOUND, UNKNOWN_ID);
 }
 
 /* Returns a reference to the cause of a termination. Consecutive terminations with the same cause share one object and
@@ -579,7 +608,7 @@ void programs_drain(struct programs *programs)
     if (programs == NULL)
         return;
     pthread_mutex_lock(&programs->lock);
-    programs->is_draining = true;
+    programs->denies_connections = true;
     LIST_FOREACH (program, &programs->all, entry)
         LIST_FOREACH (connection, &program->connections, in_program)
             request_termination(connection, &ending);

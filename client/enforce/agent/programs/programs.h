@@ -13,6 +13,8 @@
  *                                                                    '--opens a stream without an ID: all earlier
  *                                                                       connections count as closed
  *
+ * A program whose earlier connections are not all closed starts a *draining* run instead, which asserts nothing.
+ *
  * The connections of a silent (disconnected) program count as open. When they lose access, each becomes an exposure
  * until the program confirms that it is closed. Each program has a file, and a restarted agent's scan is complete when
  * all programs have reconnected. See docs/design/enforcement.md#programs-that-close-their-own-connections.
@@ -31,8 +33,9 @@ struct program_stream {
     void (*rest)(void *arg); /* Called when no events are pending. */
     void (*wake)(void *arg); /* Called when events are pending again, and only after `rest`. */
     void *arg;
-    bool is_batched; /* The program supports version 2 of the protocol, whose events name several connections. */
-    bool rests;      /* Private to programs.c. */
+    bool is_batched;  /* The program supports version 2 of the protocol, whose events name several connections. */
+    bool is_draining; /* Connections of the program's earlier runs may still be open. */
+    bool rests;       /* Private to programs.c. */
 };
 
 /* `directory` records the programs across restarts of the agent, and is created if necessary. A session is recorded
@@ -52,7 +55,7 @@ void programs_scan(struct programs *programs);
 void programs_tick(struct programs *programs);
 
 /* Attaches `stream` and borrows it until programs_detach. A NULL or empty `id` starts a new run, which asserts that all
- * connections of earlier runs are closed. Errors:
+ * connections of earlier runs are closed, unless the stream is draining. Errors:
  * - INVALID_ARGUMENT: the name is invalid.
  * - ABORTED: a program with this name is connected.
  * - NOT_FOUND: the ID is unknown. The program must close all its connections and start a new run.
@@ -78,6 +81,9 @@ lapse_result programs_record(struct programs *programs, const char *id, const ch
  * unknown. */
 lapse_result programs_ended(struct programs *programs, const char *id, const char *connection,
                             struct lapse_error *error) LAPSE_MUST_USE;
+/* Records a draining program's confirmation that all connections of its earlier runs are closed, including those that
+ * other agents admitted. It is idempotent. Returns NOT_FOUND if `id` is unknown. */
+lapse_result programs_drained(struct programs *programs, const char *id, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* The guard's termination callback for sessions of this module. */
 void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
