@@ -3,6 +3,7 @@ package lapse
 import (
 	"context"
 	"errors"
+	"mime/multipart"
 	"net"
 	"net/http"
 	"strings"
@@ -68,8 +69,17 @@ func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handl
 			if r.ProtoMajor == 1 { // Other versions have no hijacking, so the handler receives the original writer.
 				w = writer
 			}
+			defer removeUploads(r, r.MultipartForm)
 			next.ServeHTTP(w, r)
 		})
+	}
+}
+
+// removeUploads deletes the temporary files of a form that the handler has parsed. net/http does that only for the
+// original request, and the handler receives a copy. inherited is the form that outer middleware has parsed, or nil.
+func removeUploads(r *http.Request, inherited *multipart.Form) {
+	if r.MultipartForm != nil && r.MultipartForm != inherited {
+		r.MultipartForm.RemoveAll()
 	}
 }
 

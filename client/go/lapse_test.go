@@ -348,6 +348,28 @@ func TestSessionLastsUntilUpstreamDataIsSent(t *testing.T) {
 	f.waitEnforced()
 }
 
+func TestUploadedFilesAreRemoved(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	paths := make(chan string, 1)
+	server := f.newServer(f.request, func(_ http.ResponseWriter, r *http.Request) {
+		r.ParseMultipartForm(0)
+		file, _, _ := r.FormFile("report")
+		defer file.Close()
+		paths <- file.(*os.File).Name()
+	})
+	server.Start()
+	form := "--x\r\nContent-Disposition: form-data; name=report; filename=a\r\n\r\norders\r\n--x--\r\n"
+	response, err := http.Post(server.URL, "multipart/form-data; boundary=x", strings.NewReader(form))
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.expectResponse(response, http.StatusOK, "")
+	if path := <-paths; os.Remove(path) == nil {
+		t.Errorf("%s still exists after the response", path)
+	}
+}
+
 func TestMiddlewareRequiresConnContext(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

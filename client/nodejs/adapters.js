@@ -4,11 +4,19 @@
 // - It rejects a request without a session, which has arrived through an unprotected server.
 import { isPromise } from "node:util/types";
 
-import { NO_SESSION, callHandler, sessionOf, sessions, wrapArguments, wrapListeners } from "./handlers.js";
+import {
+  NO_SESSION,
+  callHandler,
+  callNextHandler,
+  sessionOf,
+  sessions,
+  wrapArguments,
+  wrapListeners,
+} from "./handlers.js";
 import { beginHandler, isActive, reportError } from "./session.js";
 
 // Calls a handler whose last argument may be a callback, with which it passes the request on to the next handler.
-function callMiddleware(session, handler, self, args, onRejected) {
+function callMiddleware(session, handler, self, args, options) {
   const call = (finish) => {
     const next = args.at(-1);
     if (typeof next !== "function") return handler.apply(self, args);
@@ -17,12 +25,7 @@ function callMiddleware(session, handler, self, args, onRejected) {
       return next(...results);
     });
   };
-  return callHandler(session, call, { onRejected });
-}
-
-// Abandons a request instead of calling its next handler.
-function skipHandler(session) {
-  session[beginHandler](true)();
+  return callHandler(session, call, options);
 }
 
 // --- Express
@@ -61,11 +64,11 @@ function trackLayers(prototype) {
     prototype[name] = function (...args) {
       const session = sessions.get(args.at(-3)); // The arguments end with the request, the response and `next`.
       if (!session) return method.apply(this, args);
-      if (name === names[0] && !session[isActive]) return skipHandler(session);
       const onRejected = (error) => args.at(-1)(error || new Error("Rejected promise"));
-      const handle = (...args) => void callMiddleware(session, this.handle, undefined, args, onRejected);
+      const handle = (...args) => void callMiddleware(session, this.handle, undefined, args, { onRejected });
       Object.defineProperty(handle, "length", { value: this.handle.length }); // The length identifies an error handler.
-      return method.apply(Object.create(this, { handle: { value: handle } }), args);
+      const call = () => method.apply(Object.create(this, { handle: { value: handle } }), args);
+      return name === names[0] ? callNextHandler(session, call) : call();
     };
   }
 }
@@ -84,7 +87,16 @@ export function trackFastify(app) {
   wrapArguments(app, ["setNotFoundHandler"], (handler) => trackFastifyStep("handler", handler));
   wrapArguments(app, ["setErrorHandler"], (handler) => trackFastifyStep("errorHandler", handler));
   // The wrapper of this hook rejects a request without a session, before any other hook runs.
-  app.addHook("onRequest", (request, reply, done) => done());
+  app.addHook("onRequest", (request, reply, done) => {
+    // An async handler awaits or returns the reply if a callback will send it. The reply also resolves when the client
+    // disconnects, so the callback has finished only when it has ended the response.
+    const then = reply.then;
+    reply.then = (...args) => {
+      sessionOf(request)[beginHandler](false);
+      then.apply(reply, args);
+    };
+    done();
+  });
   app.addHook("onRoute", (route) => {
     for (const step of [...FASTIFY_REQUEST_STEPS, ...FASTIFY_RESPONSE_STEPS])
       if (route[step]) route[step] = trackFastifyStep(step, route[step]);
@@ -97,13 +109,14 @@ function trackFastifyStep(step, handler) {
   if (FASTIFY_REQUEST_STEPS.includes(step)) {
     return function (...args) {
       const session = sessionOf(args[0]);
-      return session[isActive] ? callMiddleware(session, handler, this, args) : skipHandler(session);
+      return callNextHandler(session, () => callMiddleware(session, handler, this, args));
     };
   }
   if (!FASTIFY_RESPONSE_STEPS.includes(step)) return handler;
   return function (...args) {
     const session = sessions.get(args[step === "errorHandler" ? 1 : 0].raw);
-    return session ? callMiddleware(session, handler, this, args) : handler.apply(this, args);
+    // These steps do not prove that the handler has finished. For example, "onTimeout" runs concurrently with it.
+    return session ? callMiddleware(session, handler, this, args, { isDelegate: false }) : handler.apply(this, args);
   };
 }
 
@@ -183,5 +196,9 @@ function trackNamespace(namespace) {
   };
   const isConnection = (event) => event === "connect" || event === "connection";
   wrapListeners(namespace, (event, listener) => isConnection(event) && trackListener(findSession, event, listener));
-  namespace.on("connect", findSession); // The namespace may have no other listener, if middleware sets up its sockets.
+  namespace.on("connect", findSession); // The namespace may have no other listener and no middleware.
+  // The private field holds the existing middleware, which includes that of a dynamic namespace's parent.
+  const middleware = namespace._fns.splice(0);
+  wrapArguments(namespace, ["use"], (handler) => trackListener(findSession, "use", handler));
+  middleware.forEach((handler) => namespace.use(handler));
 }

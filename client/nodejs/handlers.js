@@ -1,7 +1,7 @@
 // Calls the application's handlers inside a session, and collects the evidence that they have finished.
 import { isPromise } from "node:util/types";
 
-import { beginHandler } from "./session.js";
+import { beginHandler, isActive } from "./session.js";
 
 export const NO_SESSION = "the request has no Lapse session; call protectServer for the HTTP server that received it";
 
@@ -28,6 +28,12 @@ export function callHandler(session, call, { isDelegate = true, onRejected } = {
     finish();
     throw error;
   }
+}
+
+// Calls the handler to which the earlier handlers have passed a request. Abandons the request instead if its session
+// has been terminated or confirmed.
+export function callNextHandler(session, call) {
+  return session[isActive] ? call() : session[beginHandler](true)();
 }
 
 // Replaces each present and future listener of an emitter with `wrap(event, listener)`, unless that returns a false

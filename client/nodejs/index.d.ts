@@ -36,7 +36,7 @@ export interface Access {
 
 /**
  * A program's connection to `lapse agent`. If the agent exits or is silent for 5 seconds, all sessions are terminated.
- * New sessions are denied until those sessions are closed and the agent is reachable again.
+ * New sessions are denied until the agent is reachable again.
  */
 export interface Agent {
   /** Checks an access and starts a session, which the caller must close. Rejects with a DeniedError or an UnavailableError. */
@@ -114,9 +114,9 @@ export function trackFastify<T extends object>(app: T): T;
 export function trackWebSockets<T extends object>(server: T): T;
 
 /**
- * Tracks the `connection` listeners of a Socket.IO server (4.6 or later), and all listeners of its sockets. The session
- * of a client's first request lasts until the client disconnects, also with long polling. Throws unless `io` is
- * attached to an HTTP server.
+ * Tracks the middleware and the `connection` listeners of a Socket.IO server (4.6 or later), and all listeners of its
+ * sockets. The session of a client's first request lasts until the client disconnects, also with long polling. Throws
+ * unless `io` is attached to an HTTP server.
  */
 export function trackSocketIo<T extends object>(io: T): T;
 

@@ -3,7 +3,7 @@ import http from "node:http";
 import https from "node:https";
 
 import { isExpressApplication, trackExpress } from "./adapters.js";
-import { callHandler, sessions, wrapListeners } from "./handlers.js";
+import { callHandler, callNextHandler, sessions, wrapListeners } from "./handlers.js";
 import { DeniedError, UnavailableError, detach, hasUnfinishedHandler, reportError, resetSockets } from "./session.js";
 
 const UNFINISHED_WARNING_MS = 10000; // Time from the close of a connection until an unfinished handler is reported.
@@ -20,16 +20,25 @@ const SERVE_BY_EVENT = new Map([
 export function protectServer(agent, access, server) {
   if (!(server instanceof http.Server || server instanceof https.Server))
     throw new TypeError("protectServer requires a server of node:http or node:https");
-  server.listeners("request").filter(isExpressApplication).forEach(trackExpress);
-  wrapListeners(server, (event, listener) => SERVE_BY_EVENT.has(event) && trackServerListener(listener));
+  wrapListeners(server, (event, listener) => {
+    if (event === "request" && isExpressApplication(listener)) trackExpress(listener);
+    return SERVE_BY_EVENT.has(event) && trackServerListener(listener);
+  });
   // Socket.IO removes the listeners that this method returns, and later calls them itself. They must remain wrapped.
   server.listeners = server.rawListeners;
   // Every listener receives its events through this method, regardless of when and how it was added.
   const emit = server.emit;
+  const admitted = new WeakSet();
   server.emit = (event, ...args) => {
-    const dispatch = () => emit.call(server, event, ...args);
-    if (!SERVE_BY_EVENT.has(event)) return dispatch();
-    SERVE_BY_EVENT.get(event)(agent, access, dispatch, ...args);
+    if (!SERVE_BY_EVENT.has(event)) return emit.call(server, event, ...args);
+    const [request] = args;
+    const dispatch = () => {
+      admitted.add(request);
+      return emit.call(server, event, ...args);
+    };
+    // A listener can emit its request again, as is usual for "checkContinue". A second check would lack the token.
+    if (admitted.has(request)) callNextHandler(sessions.get(request), dispatch);
+    else SERVE_BY_EVENT.get(event)(agent, access, dispatch, ...args);
     return true;
   };
   return server;
@@ -85,12 +94,13 @@ function serveRequest(agent, access, dispatch, request, response) {
   });
 }
 
-// Calls `onEnd` when the application ends the response or pipes a stream into it, even if the client has disconnected.
+// Calls `onEnd` when the application ends or destroys the response or pipes a stream into it, even if the client has
+// disconnected. Node.js itself calls neither method.
 function observeEnd(response, onEnd) {
-  const observe = (end) =>
+  const observe = (method) =>
     function (...args) {
       onEnd();
-      return end.apply(this, args);
+      return method.apply(this, args);
     };
   // Middleware such as compression replaces the method, and does not call the original if the client has disconnected.
   let end = observe(response.end);
@@ -99,6 +109,7 @@ function observeEnd(response, onEnd) {
     get: () => end,
     set: (value) => (end = observe(value)),
   });
+  response.destroy = observe(response.destroy);
   response.once("pipe", onEnd);
 }
 

@@ -236,10 +236,11 @@ test("an accepted upgrade without a promise or an adapter is an exposure", () =>
     await eventually(async () => (await lapse("oncall", "barrier", grant)).code === 0);
   }));
 
-test("a piped response, a rejected upgrade and a handler that throws leave no exposure", () =>
+test("a piped or destroyed response, a rejected upgrade and a handler that throws leave no exposure", () =>
   withFixture(async ({ agent, access, revoke, listen }) => {
     const server = http.createServer((request, response) => {
       if (request.url === "/") return createReadStream("/dev/zero").pipe(response);
+      if (request.url === "/destroy") return response.destroy();
       request.socket.destroy();
       throw new Error("the handler has failed");
     });
@@ -247,7 +248,7 @@ test("a piped response, a rejected upgrade and a handler that throws leave no ex
     const port = await listen(protectServer(agent, access, server));
     (await send(port, REQUEST))[0].destroy();
     await send(port, UPGRADE);
-    await assert.rejects(get(port, { path: "/fail" }));
+    for (const path of ["/destroy", "/fail"]) await assert.rejects(get(port, { path }));
     assert.equal(await revoke(), 0);
   }));
 
@@ -273,6 +274,16 @@ test("every event that carries a request is checked", () =>
     const expecting = (value) => REQUEST.replace("Host", `Expect: ${value}\r\nHost`);
     for (const request of [expecting("100-continue"), expecting("more"), REQUEST.replace("GET /", "CONNECT db:5432")])
       assert.match((await send(port, request))[1], /^HTTP\/1.1 403 /);
+  }));
+
+test("a request that a listener emits again is not checked again", () =>
+  withFixture(async ({ agent, access, revoke, listen }) => {
+    let checks = 0;
+    const server = http.createServer((request, response) => response.end(`checks: ${checks}`));
+    server.on("checkContinue", (request, response) => server.emit("request", request, response));
+    const port = await listen(protectServer(agent, () => (checks++, access), server));
+    assert.equal(await get(port, { headers: { Expect: "100-continue" } }), "200 checks: 1");
+    assert.equal(await revoke(), 0);
   }));
 
 test("a server that cannot be protected is rejected", () => {

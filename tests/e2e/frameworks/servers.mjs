@@ -47,7 +47,8 @@ function runRequest(framework, request, response) {
 // The handler is in a mounted router that is added last, behind middleware of both styles.
 function serveExpress(express, framework, server) {
   const app = express().set("env", "test"); // This setting disables the log of errors.
-  protect(framework, server.on("request", app));
+  if (express === express4) protect(framework, server.on("request", app));
+  else protect(framework, server).on("request", app);
   app.use((request, response, next) => runMiddleware(request, response).then(next));
   app.use((request, response, next) => setImmediate(next));
   app.use(express.Router().get("/run/:operation", (request, response) => runRequest(framework, request, response)));
@@ -58,6 +59,11 @@ async function serveFastify(framework, server) {
   const app = trackFastify(Fastify({ serverFactory }));
   app.addHook("onRequest", (request, reply) => runMiddleware(request.raw, reply.raw));
   app.register(async (plugin) => {
+    plugin.get("/run/callback", async (request, reply) => {
+      const send = (data) => reply.raw.write(data);
+      run(framework, "callback", sessionOf(request), send).then(() => reply.raw.end());
+      return reply;
+    });
     plugin.get("/run/:operation", (request, reply) => runRequest(framework, request.raw, reply.hijack().raw));
   });
   await app.ready();
@@ -71,7 +77,14 @@ function serveWs(framework, server) {
 
 function serveSocketIo(framework, server) {
   const options = { pingInterval: 3_600_000 }; // The test's clients do not respond to pings.
-  trackSocketIo(new SocketIoServer(protect(framework, server), options)).on("connection", (socket) => {
+  const io = new SocketIoServer(protect(framework, server), options);
+  io.use((socket, next) => next(sessionOf(socket).subject ? undefined : new Error("no subject")));
+  trackSocketIo(io).use(async (socket, next) => {
+    const send = (data) => socket.conn.write(data);
+    if (socket.handshake.auth.operation === "callback") await run(framework, "callback", sessionOf(socket), send);
+    next();
+  });
+  io.on("connection", (socket) => {
     socket.on("run", (operation) => run(framework, operation, sessionOf(socket), (data) => socket.emit("data", data)));
   });
 }

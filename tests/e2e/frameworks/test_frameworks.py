@@ -7,6 +7,7 @@ ping      completes.
 stream    sends "tick" until it is cancelled.
 ignore    ignores cancellation. It runs until the file "release" exists, and then creates FRAMEWORK.ignore.finished.
 continue  completes its response, and then behaves like "ignore". A Go handler completes its response only by returning.
+callback  behaves like "ignore", in a callback that completes Fastify's reply or in middleware of Socket.IO.
 delay     waits for "release" in middleware. The handler then creates FRAMEWORK.delay.finished.
 """
 
@@ -20,6 +21,7 @@ import pathlib
 import shutil
 import signal
 import sys
+import time
 import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -107,9 +109,10 @@ class SocketIoClient(WebSocketClient):
         return status
 
     def emit(self, operation):
-        self.send("40")  # Joins the main namespace.
-        self.receives(b"40{")
-        self.send(f'42["run","{operation}"]')
+        self.send(f'40{{"operation":"{operation}"}}')  # Joins the main namespace.
+        if operation != "callback":
+            self.receives(b"40{")
+            self.send(f'42["run","{operation}"]')
 
 
 class PollingClient(SocketIoClient):
@@ -304,6 +307,30 @@ class Conformance(ClusterCase):
 
     def test_G5_handler_that_continues_after_its_response_is_an_exposure_until_it_finishes(self):
         self.assert_exposed_until_finished("continue", ["node-http", "express4", "express5", "fastify"])
+
+    def test_G5_callback_or_middleware_that_continues_is_an_exposure_until_it_finishes(self):
+        self.assert_exposed_until_finished("callback", ["fastify", "socket-io"])
+
+    def test_G5_unfinished_handler_stays_an_exposure_but_causes_no_outage_when_the_agent_is_lost(self):
+        self.start_pod()
+        streams = self.start_operations("dev2", "stream")
+        self.start_operations("dev1", "ignore", ["node-http", "go-http"])
+        self.pod.agent.send(signal.SIGSTOP)
+        for framework, client in streams.items():
+            eventually(f"{framework} closes its stream", lambda: not client.is_streaming())
+        self.pod.agent.send(signal.SIGCONT)
+        self.wait_status("dev2", 200)
+        self.assert_revocations_exit_with(EXIT_EXPOSED, ["node-http", "go-http"])
+        eventually("only the unfinished handlers are exposures", lambda: len(self.list_exposures()) == 2)
+        self.pod.agent.stop()
+        self.pod.agent.start()
+        self.wait_status("dev2", 200)
+        time.sleep(0.6)  # Allows time for a scan, which must not complete.
+        self.assertEqual(len([each for each in self.list_exposures() if each.session.description]), 2)
+        bystanders = self.start_operations("dev2", "stream")
+        (self.pod.directory / "release").touch()
+        eventually("the exposures are resolved", lambda: not self.list_exposures())
+        self.assert_streaming(bystanders, True)
 
     def test_G5_handler_does_not_start_after_a_termination(self):
         frameworks = ["express4", "express5", "fastify"]
