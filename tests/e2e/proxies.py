@@ -29,7 +29,10 @@ class Process:
         return self
 
     def send(self, sig):
+        """Sends a signal. After SIGSTOP, waits until all threads have stopped, which takes time on a busy machine."""
         self.process.send_signal(sig)
+        if sig == signal.SIGSTOP and self.process.returncode is None:
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def stop(self, sig=signal.SIGTERM):
         """Terminates the process and returns its exit code, or None if it was not started."""
