@@ -10,10 +10,13 @@ violation, but cannot invent one. """
 
 import contextlib
 import http.client
+import pathlib
+import re
 import threading
 
 import postgres
 import test_connections
+from containers import Container, list_descendants
 from gateway import Raw
 from harness import eventually
 from peers import is_alive
@@ -31,9 +34,10 @@ class Access:
         self.deployment, self.point, self.user = deployment, point, user
         # Client connections and accounts that are released when the user's visit (see workload.py) finishes.
         self.resources = contextlib.ExitStack()
-        self.grant = self.token = None
+        self.resource, self.grant, self.token = point.resource, None, None
         self.expired_by = None  # For a short grant: a time at which its deadline has certainly passed.
         self.is_revoked = False
+        self.is_enforced = False  # True after a command that revokes the grant has exited with 0.
         self.was_attempted = False
         self.first_process = None  # The enforcement point's process at the time of the first attempt to open a session.
         self.admitted_by = None  # The process of the enforcement point that admitted the session.
@@ -47,6 +51,9 @@ class Access:
             self.was_attempted, self.first_process = True, self.point.process
         with self.point.place.entered():
             return self.open_session()
+
+    def disconnect(self):
+        """Closes the sessions that the enforcement point is not expected to terminate."""
 
 
 class WebAccess(Access):
@@ -82,6 +89,46 @@ class WebAccess(Access):
         return True
 
 
+class CheckedWebAccess(WebAccess):
+    """A WebSocket behind a check-only agent. Only its client closes it."""
+
+    def disconnect(self):
+        for client in self.clients:
+            client.socket.close()
+
+
+class NodejsAccess(Access):
+    """A chunked POST through the Node.js example. It is open while newly sent chunks are echoed."""
+
+    needs_token = True
+    CHUNK = b"5\r\nhello\r\n"
+
+    def __init__(self, deployment, point, user):
+        super().__init__(deployment, point, user)
+        self.resource, self.sockets = "web/reports", []
+
+    def open_session(self):
+        head = f"POST / HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {self.token}\r\nTransfer-Encoding: chunked\r\n\r\n"
+        with contextlib.suppress(*REFUSED):
+            connection = self.resources.enter_context(test_connections.Client(self.deployment.web_port).socket)
+            connection.sendall(head.encode() + self.CHUNK)
+            if test_connections.Application.read_head(connection).split()[1] == b"200" and self.read_echo(connection):
+                self.sockets.append(connection)
+                return True
+        return False
+
+    def read_echo(self, connection):
+        return connection.makefile("rb").read(len(self.CHUNK)) == self.CHUNK
+
+    def is_open(self):
+        for connection in self.sockets:
+            with contextlib.suppress(OSError):
+                connection.sendall(self.CHUNK)
+                if self.read_echo(connection):
+                    return True
+        return False
+
+
 class Psql(postgres.Session):
     def __init__(self, conninfo, resources):
         resources.push(self)
@@ -96,49 +143,51 @@ class DatabaseAccess(Access):
         self.pids = []
 
     def open_session(self):
+        return any(map(self.log_in, self.list_conninfos()))
+
+    def log_in(self, conninfo):
         try:
-            psql = Psql(self.conninfo(), self.resources)
+            psql = Psql(conninfo, self.resources)
         except REFUSED:
             return False
         self.pids.append(psql.pid)
         with contextlib.suppress(BrokenPipeError):
-            psql.send("SELECT pg_sleep(3600)")
+            # With this setting, the statement continues after the proxy has been killed.
+            psql.send("SET client_connection_check_interval = 0; SELECT pg_sleep(3600)")
         query = "SELECT 1 FROM pg_stat_activity WHERE pid = %s AND query NOT LIKE '%%pg_sleep%%'"
-        eventually(f"the statement of {self} starts", lambda: not self.deployment.sql(query, psql.pid))
+        eventually(f"the statement of {self} starts", lambda: not self.deployment.database.query_all(query, psql.pid))
         return True
 
     def is_open(self):
-        return bool(self.deployment.sql("SELECT 1 FROM pg_stat_activity WHERE pid = ANY(%s)", self.pids))
+        return bool(self.deployment.database.query_all("SELECT 1 FROM pg_stat_activity WHERE pid = ANY(%s)", self.pids))
 
 
 class ProxyAccess(DatabaseAccess):
-    resource = "db/prod/orders"
     needs_token = True
 
-    def conninfo(self):
-        return (
-            f"host=127.0.0.1 port={self.point.program.port} user=read dbname=orders sslmode=require "
-            f"password={self.token}"
-        )
+    def list_conninfos(self):
+        port = self.point.listener.port
+        return [f"host=127.0.0.1 port={port} user=read dbname=orders sslmode=require password={self.token}"]
 
 
 class ProvisionedAccess(DatabaseAccess):
-    resource = "db/prod/stock"
-
     def __init__(self, deployment, point, user):
         super().__init__(deployment, point, user)
+        self.resource = "db/prod/stock"
         deployment.sql(f"CREATE ROLE {user} LOGIN")
         self.resources.callback(deployment.sql, f"DROP ROLE {user}")
 
-    def conninfo(self):
-        return self.deployment.server.conninfo(self.user, "stock")
+    def list_conninfos(self):
+        """The user's name determines which server is tried first."""
+        conninfos = [server.conninfo(self.user, "stock") for server in self.deployment.database.servers]
+        first = ord(self.user[-1]) % len(conninfos)
+        return conninfos[first:] + conninfos[:first]
 
 
 class ToolAccess(Access):
     """A call of a tool that never returns and ignores cancellation. It is open while the process table lists its
     server."""
 
-    resource = "mcp/tools/*"
     action = "call"
     needs_token = True
 
@@ -148,9 +197,9 @@ class ToolAccess(Access):
 
     def open_session(self):
         self.attempts += 1
-        tag = f"{self.user}-{self.attempts}"
+        tag, process = f"{self.user}-{self.point.name}-{self.attempts}", self.point.process
         try:
-            client = Raw(self.deployment.mcp, self.token).initialize()
+            client = Raw(self.point.listener, self.token).initialize()
             connection = client.begin(client.message("tools/call", name="stubborn", arguments={"tag": tag}))
         except REFUSED:
             return False
@@ -167,11 +216,28 @@ class ToolAccess(Access):
         reader.start()
         eventually(f"the tool call of {self} starts or is refused", lambda: not reader.is_alive() or started_calls())
         calls = started_calls()
-        self.pids += [call["pid"] for call in calls]
+        pids = [call["pid"] for call in calls]
+        if isinstance(self.point.program, Container):
+            pids = [pid for pid in list_descendants(process.pid) if read_inner_pid(pid) in pids] if process else []
+        self.pids += pids
         return bool(calls)
 
     def is_open(self):
         return any(map(is_alive, self.pids))
 
 
-ACCESS_BY_KIND = {"agent": WebAccess, "proxy": ProxyAccess, "provisioner": ProvisionedAccess, "gateway": ToolAccess}
+def read_inner_pid(pid):
+    """Returns the PID that a process has in its own container, or None if the process has exited."""
+    with contextlib.suppress(OSError):
+        return int(re.search(r"^NSpid:.*\t(\d+)$", pathlib.Path(f"/proc/{pid}/status").read_text(), re.M)[1])
+    return None
+
+
+ACCESS_BY_KIND = {
+    "agent": WebAccess,
+    "check-only": CheckedWebAccess,
+    "Node.js": NodejsAccess,
+    "proxy": ProxyAccess,
+    "provisioner": ProvisionedAccess,
+    "gateway": ToolAccess,
+}

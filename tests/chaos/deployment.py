@@ -1,4 +1,4 @@
-"""The system under test: three nodes and five enforcement points, each in its own network namespace, and the resources
+"""The system under test: three nodes and the enforcement points, each in its own network namespace, and the resources
 behind the points.
 
     client -> nginx + lapse agent (web1, web2) -> WebSocket echo server
@@ -6,26 +6,29 @@ behind the points.
     psql   ------------------------------------> PostgreSQL, database "stock"    <- lapse provisioner
     client -> lapse mcp                        -> MCP server, a child process for each session
 
-A partition separates members from each other. Clients, the CLI and PostgreSQL stay reachable.
+FullDeployment adds two standbys, containers and pods. A partition separates members from each other. Clients, the
+CLI and PostgreSQL stay reachable.
 """
 
+import concurrent.futures
 import contextlib
-import pathlib
+import functools
+import re
 import signal
 import threading
-
-import psycopg2
 
 import network
 import peers
 import test_connections
 import test_proxy
+from containers import Container, Sidecar, create_nodejs_example, list_descendants
+from databases import Database, ReplicatedDatabase
 from gateway import Gateway
 from harness import LAPSE, Cluster, free_ports
-from postgres import Postgres
 from provisioner import Provisioner
 from proxies import Process, shipped, write_nginx
 
+IDLE_GRANT_MS = 8 * 3600 * 1000
 PROVISIONED_SCHEMA = """
 CREATE ROLE stock_read; CREATE ROLE archive_read; CREATE ROLE lapse_provisioner LOGIN;
 GRANT pg_signal_backend, pg_read_all_stats TO lapse_provisioner;
@@ -42,6 +45,10 @@ class Member:
     def __init__(self, name, kind, place, program, stop_signal=signal.SIGTERM):
         self.name, self.kind, self.place, self.program, self.stop_signal = name, kind, place, program, stop_signal
         self.lock = threading.Lock()  # Held by the fault that controls the process.
+        self.siblings = [self]  # The enforcement points that protect the same resource.
+        self.application = None  # The process that shares a pod with this sidecar.
+        # The proxy's or the gateway's resource, and the harness's object with the port for its clients.
+        self.resource = self.listener = None
 
     def __repr__(self):
         return self.name
@@ -49,6 +56,15 @@ class Member:
     @property
     def process(self):
         return self.program.process
+
+    @property
+    def pid(self):
+        """The PID of the main process."""
+        return self.program.find_pids()[1] if isinstance(self.program, Container) else self.process.pid
+
+    def has_id(self, point_id):
+        """Returns whether the ID belongs to this enforcement point, or to one of its earlier containers or pods."""
+        return bool(re.fullmatch(rf"{self.name}(-\d+)?", point_id))
 
     def start(self):
         with self.place.entered():
@@ -61,18 +77,21 @@ class Member:
     def helper_pids(self):
         """Returns the descendants that run `lapse` or one of its executables: the proxy's watchdog, the gateway's
         supervisors, the agent's privileged helper."""
-
-        def descendants(pid):
-            for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
-                for child in map(int, children.read_text().split()):
-                    if any(executable.samefile(f"/proc/{child}/exe") for executable in LAPSE.parent.glob("lapse*")):
-                        yield child
-                        yield from descendants(child)
-
         pids = []
-        with contextlib.suppress(OSError):  # A process exited during the scan.
-            pids.extend(descendants(self.process.pid))
+        for pid in list_descendants(self.pid):
+            with contextlib.suppress(OSError):  # The process has exited.
+                if any(executable.samefile(f"/proc/{pid}/exe") for executable in LAPSE.parent.glob("lapse*")):
+                    pids.append(pid)
         return pids
+
+
+class ChunkEchoServer(test_connections.Application):
+    """Responds to a chunked POST with the same chunks, while the request is still open."""
+
+    def upload(self, connection, _):
+        connection.sendall(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
+        while data := connection.recv(4096):
+            connection.sendall(data)
 
 
 class Deployment:
@@ -87,24 +106,16 @@ class Deployment:
         self.cluster = self.create_cluster([(place.address, place.command) for place in places]).__enter__()
         self.dir = self.cluster.dir
         self.nodes = [Member(f"node{node.id}", "node", place, node) for node, place in zip(self.cluster.nodes, places)]
-        self.start_postgres()
+        self.database = self.create_database()
+        self.server = self.database.servers[0]
+        for statements in (test_proxy.SCHEMA, "CREATE DATABASE stock", PROVISIONED_SCHEMA):
+            self.sql(statements)
         self.dir.chmod(0o755)  # The workers of nginx run as another user.
         self.web_users = self.dir / "users"
         self.web_users.touch(0o644)
         self.web_port, self.agent_port = free_ports(2)
-        self.agents = [self.create_agent(name, self.network.add_place()) for name in self.agent_names]
-        self.proxy = Member(
-            "pg-proxy",
-            "proxy",
-            self.network.add_place(),
-            test_proxy.Proxy(self, "pg-proxy", lease_ms=self.lease_ms),
-            signal.SIGINT,
-        )
-        self.provisioner = Member(
-            "pg-provisioner", "provisioner", self.network.add_place(), self.configure_provisioner("stock")
-        )
-        self.gateway = self.create_gateway(self.network.add_place())
-        self.points = [*self.agents, self.proxy, self.provisioner, self.gateway]
+        self.tool_server = peers.Server(self.dir)
+        self.points = self.create_points()
         self.members = self.nodes + self.points
         for point in self.points:
             point.start()
@@ -112,22 +123,24 @@ class Deployment:
     def create_cluster(self, places):
         return Cluster(places=places)
 
-    def start_postgres(self):
-        # With "mmap", a killed server leaves nothing in /dev/shm.
-        self.server = Postgres({"dynamic_shared_memory_type": "mmap"}).start()
-        self.superuser = psycopg2.connect(self.server.conninfo())
-        self.superuser.autocommit = True
-        for statements in (test_proxy.SCHEMA, "CREATE DATABASE stock", PROVISIONED_SCHEMA):
-            self.sql(statements)
+    def create_database(self):
+        return Database()
+
+    def create_points(self):
+        self.agents = [self.create_agent(name) for name in self.agent_names]
+        self.proxy = self.create_proxy("pg-proxy", **self.describe_servers())
+        self.provisioner = Member(
+            "pg-provisioner", "provisioner", self.network.add_place(), self.configure_provisioner("stock")
+        )
+        self.gateway = self.create_gateway("tools")
+        return [*self.agents, self.proxy, self.provisioner, self.gateway]
 
     def sql(self, statement, *parameters):
-        """Runs a statement as the superuser and returns the first column of its result."""
-        with self.superuser.cursor() as cursor:
-            cursor.execute(statement, parameters or None)
-            return [row[0] for row in cursor] if cursor.description else []
+        """Runs a statement on the primary as the superuser, and returns the first column of its result."""
+        return self.database.query_primary(statement, *parameters)
 
-    def create_agent(self, name, place):
-        """Starts nginx and the echo server, and returns the agent that protects them."""
+    def start_nginx(self, name, place):
+        """Starts nginx and the echo server behind it."""
         with place.entered():
             application = test_connections.Application()
             site = shipped(
@@ -152,8 +165,11 @@ class Deployment:
                 "-c",
                 write_nginx(self.dir, site, nginx),
             ).start()
+
+    def write_agent_config(self, point_id, scope, settings):
+        """`settings` continues the section [point]."""
         certificate, key, ca = self.cluster.pki.files("proxy1")
-        config = self.dir / f"{name}.conf"
+        config = self.dir / f"{point_id}.conf"
         config.write_text(
             f"""
 [cluster]
@@ -162,44 +178,118 @@ certificate = {certificate}
 key = {key}
 ca-file = {ca}
 [point]
-id = {name}
-scope = {name}/*
+id = {point_id}
+scope = {scope}
 lease-ms = {self.lease_ms}
-state-directory = {self.dir / f"{name}-state"}
+state-directory = {self.dir / f"{point_id}-state"}
+{settings}"""
+        )
+        return config
+
+    def format_nginx_settings(self, name):
+        return f"""
 [http]
 listen = 127.0.0.1:{self.agent_port}
 proxy = nginx
-[connections]
-ports = {self.web_port}
 [map all]
 subject = user:${{header:X-Forwarded-User}}
 resource = {name}/${{path}}
 action = read
 """
-        )
+
+    def create_agent(self, name):
+        place = self.network.add_place()
+        self.start_nginx(name, place)
+        settings = f"{self.format_nginx_settings(name)}[connections]\nports = {self.web_port}\n"
+        config = self.write_agent_config(name, f"{name}/*", settings)
         return Member(name, "agent", place, Process(name, self.dir, LAPSE, "agent", "--config", config))
 
-    def configure_provisioner(self, database):
-        """Writes the provisioner's file for one database, "stock" or "archive". The file takes effect at the next
-        start."""
-        return Provisioner(
-            self.cluster,
-            "pg-provisioner",
-            f"""
-[database {database}]
-kind = postgresql
-resource = db/prod/{database}
-server = {self.server.conninfo("lapse_provisioner", "stock")}
-role.read = {database}_read
-""",
-            self.lease_ms,
-        )
+    def describe_servers(self):
+        """Returns the settings with which a proxy reaches the primary."""
+        return {"server": f"unix:{self.server.socket}"}
 
-    def create_gateway(self, place):
-        self.tool_server = peers.Server(self.dir)
-        settings = f"[access]\nrequests = no\n[point]\nstate-directory = {self.dir / 'mcp-tools-state'}\n"
-        self.mcp = Gateway(
-            self.cluster, "tools", self.tool_server.command("old"), more=settings, lease_ms=self.lease_ms
+    def create_proxy(self, name, resource=test_proxy.RESOURCE, **settings):
+        state = f"state-directory = {self.dir / f'{name}-state'}"
+        proxy = test_proxy.Proxy(self, name, lease_ms=self.lease_ms, point=state, resource=resource, **settings)
+        member = Member(name, "proxy", self.network.add_place(), proxy, signal.SIGINT)
+        member.resource, member.listener = resource, proxy
+        return member
+
+    def configure_provisioner(self, *databases):
+        """Writes the provisioner's file for the databases "stock" and "archive". The file takes effect at the next
+        start."""
+        servers = "".join(
+            f"{key} = {server.conninfo('lapse_provisioner', 'stock')}\n"
+            for key, server in zip(("server", "server.second", "server.third"), self.database.servers)
         )
-        program = Process("mcp-tools", self.dir, LAPSE, "mcp", "--config", self.mcp.file, *self.mcp.command)
-        return Member("mcp-tools", "gateway", place, program, signal.SIGINT)
+        actions = {"stock": "read", "archive": "restore"}
+        sections = "".join(
+            f"[database {name}]\nkind = postgresql\nresource = db/prod/{name}\n{servers}"
+            f"role.{actions[name]} = {name}_read\n"
+            for name in databases
+        )
+        return Provisioner(self.cluster, "pg-provisioner", sections, self.lease_ms)
+
+    def create_gateway(self, server_name):
+        name, command = f"mcp-{server_name}", self.tool_server.command("old")
+        settings = f"[access]\nrequests = no\n[point]\nstate-directory = {self.dir / f'{name}-state'}\n"
+        gateway = Gateway(self.cluster, server_name, command, more=settings, lease_ms=self.lease_ms)
+        program = Process(name, self.dir, LAPSE, "mcp", "--config", gateway.file, *gateway.command)
+        member = Member(name, "gateway", self.network.add_place(), program, signal.SIGINT)
+        member.resource, member.listener = f"mcp/{server_name}/*", gateway
+        return member
+
+
+class FullDeployment(Deployment):
+    """Adds what the routine operations (operations.py) require: two standbys, three containers and two pods."""
+
+    def create_database(self):
+        return ReplicatedDatabase(self.cluster.pki)
+
+    def describe_servers(self):
+        addresses = ",".join(f"{network.BRIDGE}:{server.port}" for server in self.database.servers[:2])
+        return {"server": addresses, "ca_file": self.cluster.pki.dir / "ca.pem"}
+
+    def create_points(self):
+        points = super().create_points()
+        self.sibling_proxy = self.create_proxy("pg-sibling", **self.describe_servers())
+        self.proxy.siblings = self.sibling_proxy.siblings = [self.proxy, self.sibling_proxy]
+        for role in "reports_read", "reports_write":
+            self.sql(f"CREATE ROLE {role} LOGIN VALID UNTIL '1970-01-01'")
+        # This proxy uses a socket, so its location includes its host name.
+        self.local_proxy = self.create_proxy(
+            "pg-local",
+            "db/prod/reports",
+            server=f"unix:{self.database.replica.socket}",
+            **{"role.read": "reports_read", "role.write": "reports_write"},
+        )
+        self.container_gateway = self.create_gateway("container")
+        containers = [self.sibling_proxy, self.local_proxy, self.container_gateway]
+        for point in containers:
+            point.program = Container(point.program, self.dir / f"{point.name}.conf")
+
+        settings = f"termination = sessions\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n"
+        self.nodejs = self.create_sidecar("nodejs", "Node.js", "web/*", settings)
+        with self.nodejs.place.entered():
+            example = create_nodejs_example(self.dir, self.agent_port, self.web_port, ChunkEchoServer().port)
+            self.nodejs.application = example.start()
+        self.check_only = self.create_sidecar("web3", "check-only", "web3/*", self.format_nginx_settings("web3"))
+        self.start_nginx("web3", self.check_only.place)
+        return [*points, *containers, self.nodejs, self.check_only]
+
+    def create_sidecar(self, name, kind, scope, settings):
+        write_config = functools.partial(self.write_agent_config, scope=scope, settings=settings)
+        return Member(name, kind, self.network.add_place(), Sidecar(name, self.dir, write_config))
+
+    def add_idle_grants(self, count, roles):
+        """Creates grants that are in the scope of every enforcement point. Their users have database accounts, and
+        never connect. The provisioner assigns a database role for the first `roles` grants, because the others have an
+        action that it does not map."""
+
+        def grant(number):
+            action = "read" if number < roles else "inspect"
+            self.cluster.request_active(None, IDLE_GRANT_MS, "*", f"user:staff{number}", [action])
+
+        self.sql("".join(f"CREATE ROLE staff{number} LOGIN;" for number in range(count)))
+        with concurrent.futures.ThreadPoolExecutor(16) as pool:
+            list(pool.map(grant, range(count)))

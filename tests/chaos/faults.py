@@ -67,7 +67,7 @@ class Faults:
 
     @contextlib.contextmanager
     def freeze(self, *members):
-        with self.controlling("freeze", members), suspended([member.process.pid for member in members]):
+        with self.controlling("freeze", members), suspended([member.pid for member in members]):
             yield
 
     @contextlib.contextmanager
@@ -109,9 +109,7 @@ class Faults:
     def freeze_container(self, point):
         """Freezes the point together with its helper processes, as `docker pause` does. The resource continues to
         run."""
-        with self.controlling("freeze container", [point]), suspended([point.process.pid]), suspended(
-            point.helper_pids()
-        ):
+        with self.controlling("freeze container", [point]), suspended([point.pid]), suspended(point.helper_pids()):
             yield
 
     @contextlib.contextmanager
@@ -119,7 +117,7 @@ class Faults:
         """Freezes the PostgreSQL backends of the point's current sessions, so that they cannot be terminated."""
         database = {"proxy": "postgres", "provisioner": "stock"}[point.kind]
         with self.timeline.span("fault", "freeze backends", [point]) as entry:
-            pids = self.deployment.sql(
+            pids = self.deployment.database.query_all(
                 "SELECT pid FROM pg_stat_activity WHERE datname = %s AND wait_event = 'PgSleep'", database
             )
             entry.detail = f"pids {pids}"
@@ -128,18 +126,19 @@ class Faults:
 
     @contextlib.contextmanager
     def change_scope(self):
-        """Restarts the provisioner with a configuration file that no longer lists its previous database."""
+        """Restarts the provisioner with a configuration file that no longer lists its database. The final file
+        lists both databases, because the idle grants can cause an exposure for either."""
         point = self.deployment.provisioner
 
-        def restart_with(database):
+        def restart_with(*databases):
             self.terminate(point, point.stop_signal)
-            self.deployment.configure_provisioner(database)
+            self.deployment.configure_provisioner(*databases)
             point.start()
 
         with self.controlling("change scope", [point]):
             restart_with("archive")
             yield
-            restart_with("stock")
+            restart_with("stock", "archive")
 
     # --- Random faults
 

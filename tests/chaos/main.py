@@ -11,13 +11,15 @@ import sandbox
 
 from harness import IS_LONG
 from run import Aborted, Run
-from workload import Visit, visit_randomly
+from workload import Visit, visit_during_operation, visit_randomly
 
 DEFAULT_SEED = 1
 DEFAULT_SECONDS = 60
 STORM_S = 20  # The number of seconds in each round during which faults are injected.
 FAULTS_AT_ONCE = 4
-VISITORS_PER_POINT = 2
+OPERATIONS_AT_ONCE = 2  # In a round with routine operations, they replace this number of faults.
+EXTRA_VISITORS = 3  # Each point has one user at a time. These further users choose a point for each visit.
+IDLE_GRANTS = 1000
 BYSTANDER_INTERVAL_S = 0.1
 # The maximum number of additional rounds, with one fault at a time, that a slow machine gets to reach the required
 # coverage.
@@ -43,6 +45,13 @@ def parse_options():
         help="check G11: in each round only one node and one enforcement point fail, and the other points must keep "
         "valid access available; this requires spare CPU",
     )
+    parser.add_argument(
+        "--idle-roles",
+        type=int,
+        default=20,
+        metavar="COUNT",
+        help=f"how many of the {IDLE_GRANTS} idle grants get a database role from the provisioner (default: 20)",
+    )
     parser.add_argument("--keep", metavar="DIRECTORY", help="copy the whole timeline and all logs to this directory")
     options = parser.parse_args()
     if options.seed is None:
@@ -50,17 +59,21 @@ def parse_options():
     return options
 
 
-def play_round(run, seed, targets, healthy_points=()):
+def play_round(run, seed, targets, healthy_points=(), operations=()):
     """Runs one round, with a bystander at each of `healthy_points`. Each element of `targets` gets a sequence of
-    faults; it is a member, or None for any members.
+    faults; it is a member, or None for any members. The round performs each of the named `operations` once.
 
     Each thread has its own random generator, so thread scheduling does not change the random choices."""
 
-    def visit_repeatedly(generator, point):
+    def visit_repeatedly(generator, points):
         while run.is_storm:
-            visit_randomly(run, generator, point)
+            visit_randomly(run, generator, generator.choice(points))
 
-    def connect_bystander(point):
+    def operate(generator, names):
+        for name in names:
+            visitors.extend(visit_during_operation(run, generator, name))
+
+    def connect_bystander(bystander, point):
         bystander.connect(bystander.grant(point))
 
     def check_repeatedly(access):
@@ -68,45 +81,62 @@ def play_round(run, seed, targets, healthy_points=()):
             time.sleep(BYSTANDER_INTERVAL_S)
 
     run.begin_round()
-    bystander = Visit(run)
-    run.join([run.spawn(connect_bystander, point) for point in healthy_points])
+    bystanders = [Visit(run) for _ in healthy_points]
+    run.join([run.spawn(connect_bystander, *pair) for pair in zip(bystanders, healthy_points)])
     run.is_storm = True
+    points = run.deployment.points
     visitors = [
-        run.spawn(visit_repeatedly, random.Random(f"{seed}/{point}/{i}"), point)
-        for point in run.deployment.points
-        for i in range(VISITORS_PER_POINT)
+        run.spawn(visit_repeatedly, random.Random(f"{seed}/visitors/{i}"), choices)
+        for i, choices in enumerate([[point] for point in points] + [points] * EXTRA_VISITORS)
     ]
-    checkers = [run.spawn(check_repeatedly, access) for access in bystander.accesses]
-    run.join(
-        [
-            run.spawn(run.faults.inject_randomly, random.Random(f"{seed}/faults/{i}"), STORM_S, target)
-            for i, target in enumerate(targets)
-        ]
-    )
+    checkers = [run.spawn(check_repeatedly, bystander.accesses[0]) for bystander in bystanders]
+    injectors = [
+        run.spawn(run.faults.inject_randomly, random.Random(f"{seed}/faults/{i}"), STORM_S, target)
+        for i, target in enumerate(targets)
+    ]
+    names = random.Random(f"{seed}/operations").sample(operations, len(operations))
+    operators = [
+        run.spawn(operate, random.Random(f"{seed}/operations/{i}"), names[i::OPERATIONS_AT_ONCE])
+        for i in range(OPERATIONS_AT_ONCE)
+    ]
+    run.join(injectors + operators)
     run.is_storm = False
     run.join(visitors + checkers)
-    run.join([run.spawn(bystander.finish)])
+    run.join([run.spawn(bystander.finish) for bystander in bystanders])
     run.conclude_round()
 
 
 def play_campaign(run, options):
-    """Runs rounds until the campaign's duration has elapsed or a round has a violation."""
+    """Runs rounds until the campaign's duration has elapsed or a round has a violation.
+
+    The first round has few grants, so its exposures list them. All later rounds have IDLE_GRANTS more, and every second
+    round performs the routine operations."""
+    points, operations = run.deployment.points, [] if options.bystanders else list(run.operations.list_all())
     end, number, extra_rounds = run.timeline.now() + options.seconds, 0, 0
     while True:
         number += 1
         seed = f"{options.seed}/{number}"
+        if number == 2:
+            run.deployment.add_idle_grants(IDLE_GRANTS, options.idle_roles)
         if options.bystanders:
-            generator, points = random.Random(seed), run.deployment.points
+            generator = random.Random(seed)
             failing_point, *healthy_points = generator.sample(points, len(points))
             play_round(run, seed, [generator.choice(run.deployment.nodes), failing_point], healthy_points)
+        elif extra_rounds and number > 2:
+            missing = [
+                name for name in operations if not run.oracles.counts[f"operations with an open session: {name}"]
+            ]
+            play_round(run, seed, [] if missing else [None], operations=missing)
+        elif number % 2 == 0:
+            play_round(run, seed, [None] * (FAULTS_AT_ONCE - OPERATIONS_AT_ONCE), operations=operations)
         else:
-            play_round(run, seed, [None] * (1 if extra_rounds else FAULTS_AT_ONCE))
+            play_round(run, seed, [None] * FAULTS_AT_ONCE)
         print(f"round {number} finished at {run.timeline.now():.0f} s with {len(run.oracles.violations)} violations")
         if run.oracles.violations:
             return
         if run.timeline.now() >= end:
-            if not run.oracles.find_missing_coverage(run.deployment.points) or extra_rounds == EXTRA_ROUNDS_MAX:
-                run.oracles.check_coverage(run.deployment.points)
+            if not run.oracles.find_missing_coverage(points, operations) or extra_rounds == EXTRA_ROUNDS_MAX:
+                run.oracles.check_coverage(points, operations)
                 return
             extra_rounds += 1
 
@@ -114,6 +144,7 @@ def play_campaign(run, options):
 def main(options):
     print(f"seed {options.seed}, {options.seconds} seconds")
     run = Run()
+    run.oracles.has_spare_cpu = options.bystanders or options.seconds > DEFAULT_SECONDS
     try:
         play_campaign(run, options)
     except Aborted:
@@ -128,9 +159,9 @@ def main(options):
     for violation in violations:
         print(f"FAILED at {violation.time:.3f} s: {violation}")
     if violations:
+        repeat = "--seed", options.seed, "--seconds", options.seconds, "--idle-roles", options.idle_roles
         print(
-            f"The seed was {options.seed}. To repeat the run: "
-            f"{sandbox.command('--seed', options.seed, '--seconds', options.seconds)}"
+            f"The seed was {options.seed}. To repeat the run: {sandbox.command(*repeat)}"
             f"{' --bystanders' if options.bystanders else ''}"
         )
     return 1 if violations else 0

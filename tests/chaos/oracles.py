@@ -10,6 +10,7 @@ from harness import eventually
 
 DURABILITY, ONE_HISTORY, DEADLINE, SAFETY, WATCH, AVAILABILITY = "G1", "G2", "G3", "G5", "G7", "G11"
 PRECISION, AUDIT, CRASH, RECOVERY, COVERAGE = "precision", "audit", "crash", "recovery", "coverage"
+ATTESTATION = "attestation"
 
 
 @dataclasses.dataclass
@@ -26,10 +27,13 @@ class Oracles:
     def __init__(self, timeline):
         self.timeline = timeline
         self.violations = []
+        # Without spare CPU, a point can fail to confirm a revocation in time, which fails all commands in its scope.
+        self.has_spare_cpu = False
         # Counts each kind of situation that the run has exercised, for the coverage check.
         self.counts = collections.Counter()
         self.counts_lock = threading.Lock()
         self.exposures = {}  # Maps the ID of each exposure to its record in the EXPOSURE_OPENED event.
+        self.approvals = {}  # Maps the ID of each grant to the revision of its approval.
 
     def report(self, name, detail):
         self.violations.append(Violation(name, detail, self.timeline.add("VIOLATION", name, detail=detail).start))
@@ -40,14 +44,14 @@ class Oracles:
 
     # --- Checks at the resource
 
-    def check_safety(self, command):
+    def check_safety(self, command, outcome="exited 0"):
         """Checks G5: after a command exits with 0, no session that it covers is open and no new session is admitted."""
         # Look for open sessions first, because an attempt to open a new session can block.
         still_open = [access for access in command.accesses if access.is_open()]
         for access in command.accesses:
             if access in still_open or access.attempt():
                 what = "is still open" if access in still_open else "was admitted afterwards"
-                self.report(SAFETY, f"{command} exited 0, but a session of {access} {what}")
+                self.report(SAFETY, f"{command} {outcome}, but a session of {access} {what}")
 
     def check_deadline(self, access):
         """Checks G3: an access attempt that begins after the grant's deadline is refused."""
@@ -69,18 +73,26 @@ class Oracles:
             return True
         return False
 
-    def wait_closed(self, access):
+    def wait_closed(self, access, check_outcomes):
         """Recovery: once a grant is over and the faults have been repaired, its sessions are closed and no new one is
-        admitted."""
-        eventually(
-            f"the access of {access} is terminated", lambda: not access.is_open() and not access.attempt(), pause_s=0.1
-        )
+        admitted. Calls `check_outcomes` while the access remains."""
+
+        def is_closed():
+            access.disconnect()
+            if access.is_open() or access.attempt():
+                check_outcomes()
+                return False
+            return True
+
+        eventually(f"the access of {access} is terminated", is_closed, pause_s=0.1)
 
     # --- Checks of processes
 
     def check_running(self, member):
         if member.process.poll() is not None:
             self.report(CRASH, f"{member} exited {member.process.returncode} without being stopped")
+        if member.application and member.application.process.poll() is not None:
+            self.report(CRASH, f"the application of {member} exited {member.application.process.returncode}")
 
     def check_exit(self, member, signal_number, code):
         """A signal can arrive before its handler is installed, and a point that cannot clean up exits with an error.
@@ -118,29 +130,65 @@ class Oracles:
                 self.report(DURABILITY, f"the acknowledged write {write} is not in the audit log")
 
     def check_precision(self, commands, events):
-        """Checks that an exposure explains each unsuccessful command. Each of those exposures must name access that the
-        command covers, or be widened (cover a whole scope instead of listed grants)."""
-        self.exposures.update(
-            (event["exposure"]["id"], event["exposure"]) for event in events if event["type"] == "EVENT_EXPOSURE_OPENED"
-        )
-        summaries = {
-            int(event["barrier"]["id"]): event.get("exposures", [])
-            for event in events
-            if event["type"] == "EVENT_BARRIER_COMPLETED"
-        }
+        """Checks that a check-only point or an exposure explains each unsuccessful command, and that each of those
+        exposures concerns access that the command covers."""
+        summaries = {}
+        for event in events:
+            if event["type"] == "EVENT_EXPOSURE_OPENED":
+                self.exposures[event["exposure"]["id"]] = event["exposure"]
+            elif event["type"] == "EVENT_APPROVED":
+                self.approvals[event["grant"]["id"]] = int(event["revision"])
+            elif event["type"] == "EVENT_BARRIER_COMPLETED":
+                summaries[int(event["barrier"]["id"])] = event.get("exposures", [])
         for command in commands:
-            exposures = [self.exposures[summary["id"]] for summary in summaries.get(command.barrier, [])]
-            if not exposures:
+            matches = summaries.get(command.barrier, [])
+            is_check_only = any(access.point.kind == "check-only" for access in command.unenforced)
+            if not matches and not (is_check_only and command.result == "NOT ENDED"):
                 self.report(
                     PRECISION, f"{command} is {command.result}, but no exposure matched barrier {command.barrier}"
                 )
-            elif not any(names_covered_access(exposure, command) for exposure in exposures):
-                self.count("commands that only a widened exposure made unsuccessful")
-            for exposure in exposures:
-                if not exposure.get("widened") and not names_covered_access(exposure, command):
+            for summary in matches:
+                if summary["kind"] == "EXPOSURE_CHECK_ONLY":  # This kind has no events.
+                    exposure, is_related = summary, is_check_only
+                else:
+                    exposure = self.exposures[summary["id"]]
+                    is_related = any(self.is_exposed(access, exposure) for access in command.unenforced)
+                if not is_related and exposure["kind"] == "EXPOSURE_UNCONFIRMED" and not self.has_spare_cpu:
+                    self.count("failures for an unrelated user, because a point did not confirm in time")
+                elif not is_related:
                     self.report(
                         PRECISION, f"{command} is {command.result} because of an unrelated exposure: {exposure}"
                     )
+
+    def is_exposed(self, access, exposure):
+        """Returns whether the exposure can concern the access. An absent enforcement point may have admitted any
+        earlier grant in its scope, but a session can exist only if the user tried to connect."""
+        if not any(point.has_id(exposure.get("point", "")) for point in access.point.siblings):
+            return False
+        session = exposure.get("session", {})
+        if exposure.get("widened") and not session.get("subject"):
+            return exposure["kind"] != "EXPOSURE_ABSENT" or self.approvals[access.grant] < int(exposure["id"])
+        grants = {grant["grant_id"] for grant in exposure.get("grants", [])}
+        is_named = access.grant in grants or session.get("subject") == f"user:{access.user}"
+        # The provisioner assigns a role, which counts as a session, whether or not the user logs in.
+        return is_named and (not session.get("id") or access.was_attempted or access.point.kind == "provisioner")
+
+    def check_attestations(self, deleted_pods, events):
+        """Checks that evidence has resolved each exposure, unless the exposure belongs to a deleted pod. A sidecar that
+        has deregistered during a deploy must not leave an exposure at all."""
+        deployed_instances = set()
+        for event in events:
+            if event["type"] == "EVENT_POINT_ENDED" and event["point"].get("ended") == "LEFT":
+                deploy_start = deleted_pods.get(event["point"]["id"])
+                if deploy_start is not None and deploy_start < self.timeline.from_unix(int(event["time_ms"]) / 1000):
+                    deployed_instances.add(event["point"]["instance"])
+        for exposure in (event["exposure"] for event in events if event["type"] == "EVENT_EXPOSURE_RESOLVED"):
+            if exposure["resolution"] in ("RESOLUTION_VERIFIED", "RESOLUTION_REPLACED"):
+                continue
+            if exposure.get("point") not in deleted_pods:
+                self.report(ATTESTATION, f"an exposure was resolved without evidence: {exposure}")
+            elif exposure["instance"] in deployed_instances:
+                self.report(ATTESTATION, f"a deploy has left an exposure: {exposure}")
 
     def check_digests(self, statuses):
         """G2: nodes at the same position in the log have the same digest."""
@@ -159,29 +207,16 @@ class Oracles:
 
     # --- The check of the run itself
 
-    def find_missing_coverage(self, points):
+    def find_missing_coverage(self, points, operations):
         required = ["faults", "expiries of a used grant", "sessions of surviving points", "watched events"]
-        required += sorted({f"revocations with an open session: {point.kind}" for point in points})
+        kinds = sorted({point.kind for point in points} - {"check-only"})
+        required += [f"revocations with an open session: {kind}" for kind in kinds]
+        required += [f"operations with an open session: {name}" for name in operations]
         return [what for what in required if not self.counts[what]]
 
-    def check_coverage(self, points):
-        if missing := self.find_missing_coverage(points):
+    def check_coverage(self, points, operations=()):
+        if missing := self.find_missing_coverage(points, operations):
             self.report(COVERAGE, f"the run proves too little, because it had no {'; no '.join(missing)}")
-
-
-def names_covered_access(exposure, command):
-    """Returns whether the exposure names access that the command covers. An absent enforcement point may have admitted
-    any grant in its scope, but a session can exist only if the user tried to connect."""
-    session = exposure.get("session", {})
-    grants = {grant["grant_id"] for grant in exposure.get("grants", [])}
-    for access in command.accesses:
-        if access.point.name == exposure.get("point") and (
-            access.grant in grants or session.get("subject") == f"user:{access.user}"
-        ):
-            # The provisioner assigns a role, which counts as a session, whether or not the user logs in.
-            if not session.get("id") or access.was_attempted or access.point.kind == "provisioner":
-                return True
-    return False
 
 
 def must_be_audited(access):

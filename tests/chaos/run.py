@@ -8,9 +8,10 @@ import threading
 import time
 import traceback
 
-from deployment import Deployment
+from deployment import FullDeployment
 from faults import Faults
 from harness import WAIT_TIMEOUT_S, eventually
+from operations import Operations
 from oracles import CRASH, RECOVERY, Oracles, find_audit_gaps
 from timeline import Timeline
 from watcher import Watcher
@@ -29,8 +30,9 @@ class Run:
     def __init__(self):
         self.timeline = Timeline()
         self.oracles = Oracles(self.timeline)
-        self.deployment = Deployment()
+        self.deployment = FullDeployment()
         self.faults = Faults(self.deployment, self.timeline, self.oracles)
+        self.operations = Operations(self.deployment, self.timeline, self.faults)
         self.watcher = Watcher(self.deployment.cluster, self.oracles)
         self.is_storm = False  # True while random faults are being injected.
         self.audited_revision = 0  # The audit log has been checked up to this revision.
@@ -90,25 +92,36 @@ class Run:
             self.join([self.spawn(self.check_history)])
 
     def wait_recovered(self, point):
-        """Waits until the point admits a session, a revocation succeeds, and the audit log records the session."""
+        """Waits until the point admits a session, a revocation succeeds, and the audit log records the session. No
+        revocation succeeds at a check-only point."""
 
         def attempt():
             visit = Visit(self)
             access = visit.connect(visit.grant(point))
             command = visit.revoke(access)
             visit.finish()
-            return command.result == "OK" and self.wait_audited([access])
+            return (command.result == "OK" or point.kind == "check-only") and self.wait_audited([access])
 
         eventually(f"{point} admits a session, terminates it and reports it", attempt)
 
     def wait_resolved(self):
-        """Waits until no exposure is open. The test attests none, so the points must provide the evidence."""
+        """Waits until no exposure is open. The test attests only that deleted pods are gone, so all other points must
+        provide evidence."""
 
         def list_exposures():
             return self.deployment.cluster.call("auditor", "Enforcement", "ListExposures").exposures
 
+        def is_resolved():
+            exposures = list_exposures()
+            for exposure in exposures:
+                if exposure.point in self.operations.deleted_pods:
+                    # The command fails while the instance is still registered, and the next attempt retries it.
+                    attest = "exposures", "resolve", exposure.id, "--container-gone", "--reason", "pod deleted"
+                    self.deployment.cluster.lapse("operator", *attest, code=None)
+            return not exposures
+
         try:
-            eventually("all exposures are resolved", lambda: not list_exposures(), pause_s=0.2)
+            eventually("all exposures are resolved", is_resolved, pause_s=0.2)
         except AssertionError:
             self.oracles.report(
                 RECOVERY, f"exposures are still open although all faults have been repaired: {list_exposures()}"
@@ -165,6 +178,7 @@ class Run:
         self.oracles.check_watched_events(self.watcher.events, events)
         self.oracles.check_audit(self.accesses, events)
         self.oracles.check_precision(self.unsuccessful, events)
+        self.oracles.check_attestations(self.operations.deleted_pods, events)
         self.record_exposures(events)
         self.audited_revision = int(events[-1]["revision"])
 
@@ -178,7 +192,7 @@ class Run:
                 self.timeline.add(
                     "observed",
                     what,
-                    [point for point in self.deployment.points if point.name == exposure.get("point")],
+                    [point for point in self.deployment.points if point.has_id(exposure.get("point", ""))],
                     f"{exposure['id']}: {exposure.get('resolution_reason', exposure.get('reason'))}",
                     self.timeline.from_unix(int(event["time_ms"]) / 1000),
                 )
@@ -200,4 +214,5 @@ class Run:
         (directory / "timeline.txt").write_text(self.timeline.format(0) + "\n")
         for path in self.deployment.dir.glob("*.log"):
             shutil.copy(path, directory)
-        shutil.copy(self.deployment.server.log_path, directory / "postgres.log")
+        for number, server in enumerate(self.deployment.database.servers, 1):
+            shutil.copy(server.log_path, directory / f"postgres{number}.log")

@@ -62,15 +62,28 @@ class AtTheResource(Planted):
 
     def test_G5_a_session_that_is_open_after_a_success(self):
         for point in deployment.points[1:]:
-            with self.subTest(point.kind):
+            with self.subTest(point.name):
                 self.plant(lambda: self.revoke_falsely(point, is_connected=True))
                 self.assert_reported(oracles.SAFETY, "is still open")
 
     def test_G5_a_session_that_is_admitted_after_a_success(self):
         for point in deployment.points[1:]:
-            with self.subTest(point.kind):
+            with self.subTest(point.name):
                 self.plant(lambda: self.revoke_falsely(point, is_connected=False))
                 self.assert_reported(oracles.SAFETY, "was admitted afterwards")
+
+    def test_G5_a_session_that_is_open_after_a_failure_has_changed_to_success(self):
+        point = deployment.local_proxy
+        access = self.visit.connect(self.visit.grant(point))
+        with run.operations.recreate_container(point):
+            self.visit.revoke(access)
+            self.visit.check_outcomes()
+            self.assertEqual(run.oracles.violations, [])
+            # On an overloaded machine, the proxy may have terminated the session after its lease expired.
+            is_open = access.is_open()
+            with answering(self.visit, 0), mock.patch.object(access, "attempt", return_value=not is_open):
+                self.visit.check_outcomes()
+        self.assert_reported(oracles.SAFETY, "has changed to success")
 
     def test_G3_a_session_that_is_admitted_after_the_deadline(self):
         access = self.visit.grant(deployment.agents[0])
@@ -79,7 +92,7 @@ class AtTheResource(Planted):
         self.assert_reported(oracles.DEADLINE, "after its deadline")
 
     def test_G11_a_session_of_a_bystander_that_is_terminated(self):
-        for point in deployment.points[1:]:
+        for point in deployment.points[1:5]:
             with self.subTest(point.kind):
                 access = self.visit.connect(self.visit.grant(point))
                 self.visit.revoke(access)
@@ -128,6 +141,16 @@ class InTheHistory(Planted):
         with mock.patch.object(run, "export_events", lambda: falsify_events(export_events())):
             run.check_history()
 
+    def export_outcome(self, command):
+        """Returns the audit log as soon as it lists the exposures that made the command unsuccessful."""
+
+        def attempt():
+            events = run.export_events()
+            barriers = [int(event["barrier"]["id"]) for event in events if "exposures" in event]
+            return command.barrier in barriers and events
+
+        return eventually("the audit log has the outcome", attempt)
+
     def test_G1_an_acknowledged_write_that_is_lost(self):
         access = self.visit.grant(deployment.agents[0])
         self.visit.lock()
@@ -147,18 +170,10 @@ class InTheHistory(Planted):
         elsewhere, other = self.visit.grant(deployment.agents[1]), other_visit.grant(point)
         with run.faults.kill(point):
             command = other_visit.revoke(other)
-        events = eventually(
-            "the audit log has the outcome",
-            lambda: [
-                event
-                for event in run.export_events()
-                if "exposures" in event and int(event["barrier"]["id"]) == command.barrier
-            ]
-            and run.export_events(),
-        )
+        events = self.export_outcome(command)
         run.oracles.check_precision([command], events)
         self.assertEqual(run.oracles.violations, [])
-        run.oracles.check_precision([dataclasses.replace(command, accesses=[elsewhere])], events)
+        run.oracles.check_precision([dataclasses.replace(command, unenforced=[elsewhere])], events)
         self.assert_reported(oracles.PRECISION, "unrelated exposure")
         with_session = [
             {**event, "exposure": {**event["exposure"], "session": {"id": "never opened"}}}
@@ -168,6 +183,72 @@ class InTheHistory(Planted):
         ]
         run.oracles.check_precision([command], with_session)
         self.assert_reported(oracles.PRECISION, "never opened")
+
+    def test_a_failure_because_of_a_widened_exposure_that_cannot_concern_the_user(self):
+        point = deployment.nodejs
+        run.wait_recovered(point)
+        elsewhere, exposed = self.visit.grant(deployment.agents[1]), self.visit.grant(point)
+        with run.operations.replace_pod(signal.SIGKILL, point):
+            command = self.visit.revoke(exposed)
+        later = self.visit.grant(point)
+        eventually("the audit log has the later grant", lambda: later.grant in str(run.export_events()))
+        events = [
+            {**event, "exposure": {**event["exposure"], "widened": True, "grants": []}}
+            if "exposure" in event
+            else event
+            for event in self.export_outcome(command)
+        ]
+        run.oracles.check_precision([command], events)
+        self.assertEqual(run.oracles.violations, [])
+        for unenforced in [elsewhere], [later], []:
+            run.oracles.check_precision([dataclasses.replace(command, unenforced=unenforced)], events)
+            self.assert_reported(oracles.PRECISION, "unrelated exposure")
+
+    def test_a_failure_because_of_an_unrelated_check_only_point(self):
+        point = deployment.check_only
+        elsewhere, access = self.visit.grant(deployment.agents[1]), self.visit.connect(self.visit.grant(point))
+        with run.operations.replace_pod(signal.SIGKILL, point):
+            command = self.visit.revoke(access)
+        events = self.export_outcome(command)
+        run.oracles.check_precision([command], events)
+        self.assertEqual(run.oracles.violations, [])
+        run.oracles.check_precision([dataclasses.replace(command, unenforced=[elsewhere])], events)
+        self.assert_reported(oracles.PRECISION, "EXPOSURE_CHECK_ONLY")
+
+    def test_an_attestation_for_a_container_that_has_a_successor(self):
+        point = deployment.container_gateway
+        access = self.visit.connect(self.visit.grant(point))
+        with run.operations.recreate_container(point):
+            self.visit.revoke(access)
+            self.attest(f"{point.name}-{point.program.number}")
+        self.check_history()
+        self.assert_reported(oracles.ATTESTATION, "without evidence")
+
+    def test_a_deploy_that_leaves_an_exposure(self):
+        point = deployment.nodejs
+        point_id = f"{point.name}-{point.program.number}"
+        access = self.visit.connect(self.visit.grant(point))
+        with run.operations.replace_pod(signal.SIGKILL, point):
+            self.visit.revoke(access)
+            self.attest(point_id)
+        events = eventually(
+            "the audit log has the attestation",
+            lambda: f"{point_id} deleted" in str(found := run.export_events()) and found,
+        )
+        events = [event for event in events if point_id in str(event)]
+        run.oracles.check_attestations({point_id: None}, events)
+        self.assertEqual(run.oracles.violations, [])
+        deregistered = [
+            {**event, "point": {**event["point"], "ended": "LEFT"}} if event["type"] == "EVENT_POINT_ENDED" else event
+            for event in events
+        ]
+        run.oracles.check_attestations({point_id: 0}, deregistered)
+        self.assert_reported(oracles.ATTESTATION, "a deploy has left an exposure")
+
+    def attest(self, point_id):
+        for exposure in eventually(f"{point_id} has an exposure", lambda: deployment.cluster.exposures(point_id)):
+            command = "exposures", "resolve", exposure.id, "--container-gone", "--reason", f"{point_id} deleted"
+            deployment.cluster.lapse("operator", *command)
 
     def test_G2_a_node_with_another_digest(self):
         self.visit.grant(deployment.agents[0])
@@ -203,8 +284,9 @@ class InTheHistory(Planted):
             self.assert_reported(oracles.AUDIT, words)
 
     def test_a_run_that_did_too_little(self):
-        run.oracles.check_coverage(deployment.points)
-        self.assert_reported(oracles.COVERAGE, "no revocations with an open session: gateway")
+        for words in "no revocations with an open session: gateway", "no operations with an open session: switchover":
+            run.oracles.check_coverage(deployment.points, run.operations.list_all())
+            self.assert_reported(oracles.COVERAGE, words)
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ LONG_GRANT_S = 3600
 SHORT_GRANT_S = 4
 CLOCK_DRIFT = 0.01  # The guarantees allow clocks to drift by 1 %.
 CONNECT_ATTEMPTS = 8
+OPERATION_DURATIONS_S = (0, 0.5, 1.5, 4)
 
 
 @dataclasses.dataclass
@@ -23,6 +24,7 @@ class Command:
     kind: str  # "revoke", "bulk revoke", "lock" or "offboard".
     user: str
     accesses: list  # The accesses that the command covers.
+    unenforced: list  # The covered accesses, except for those that an earlier command has revoked with exit code 0.
     result: str  # "OK" (exit code 0), "FAILED" (5) or "NOT ENDED" (7).
     barrier: int  # The barrier ID from the command's error message, or None if the command succeeded.
 
@@ -40,6 +42,7 @@ class Visit:
         self.user = f"dev{next(self.numbers):05}"
         self.subject = f"user:{self.user}"
         self.accesses = []
+        self.unsuccessful = []  # The commands whose outcome has not changed to success yet.
         self.is_locked = False
         self.counts_as_coverage = run.is_storm  # Visits that run after the faults, to check recovery, do not count.
 
@@ -90,6 +93,14 @@ class Visit:
         self.timeline.add("observed", "session open", [access.point], self.user)
         return True
 
+    def connect_briefly(self, access):
+        """Tries to open a session for about two seconds, and returns whether it was admitted."""
+        for _ in range(CONNECT_ATTEMPTS):
+            if self.try_connect(access):
+                return True
+            time.sleep(0.25)
+        return False
+
     def connect(self, access):
         eventually(f"a session of {access} is admitted", lambda: self.try_connect(access), pause_s=0.1)
         return access
@@ -117,10 +128,12 @@ class Visit:
         result = {0: "OK", 5: "FAILED", 7: "NOT ENDED"}.get(done.returncode)
         barrier = re.search(r"lapse barrier (\d+)", done.stderr)
         assert result == "OK" or (result and barrier), f"{kind} of {self.user} exited {done.returncode}: {done.stderr}"
-        command = Command(kind, self.user, list(accesses), result, barrier and int(barrier[1]))
+        unenforced = [access for access in accesses if not access.is_enforced]
+        command = Command(kind, self.user, list(accesses), unenforced, result, barrier and int(barrier[1]))
         if result == "OK":
             self.oracles.check_safety(command)
         else:
+            self.unsuccessful.append(command)
             self.run.unsuccessful.append(command)
         self.record_effects(command, open_kinds)
         return command
@@ -133,12 +146,20 @@ class Visit:
             self.run.acknowledged.append(("EVENT_LOCKED", self.subject))
         if command.kind != "lock":
             for access in command.accesses:
+                access.is_enforced |= command.result == "OK"
                 if not access.expired_by:
                     access.is_revoked = True
                     self.run.acknowledged.append(("EVENT_REVOKED", access.grant))
         if command.result == "OK" and self.counts_as_coverage:
             for kind in open_kinds:
                 self.oracles.count(f"revocations with an open session: {kind}")
+
+    def check_outcomes(self):
+        """Checks G5 for each unsuccessful command whose outcome has changed to success, as it does after a scan."""
+        for command in list(self.unsuccessful):
+            if self.lapse("operator", "barrier", command.barrier, code=None).returncode == 0:
+                self.unsuccessful.remove(command)
+                self.oracles.check_safety(command, "has changed to success")
 
     def expire(self, access):
         if access.admitted_by:
@@ -152,7 +173,7 @@ class Visit:
             if not access.is_revoked and not access.expired_by:
                 self.revoke(access)
         for access in self.accesses:
-            self.oracles.wait_closed(access)
+            self.oracles.wait_closed(access, self.check_outcomes)
             self.timeline.add("observed", "access closed", [access.point], self.user)
             access.resources.close()
         if self.is_locked:
@@ -163,7 +184,7 @@ def visit_randomly(run, random, first_point):
     """Simulates one user with a grant at `first_point`, and sometimes with a second grant at another enforcement
     point."""
     visit = Visit(run)
-    other_points = [point for point in run.deployment.points if point is not first_point]
+    other_points = [point for point in run.deployment.points if point not in first_point.siblings]
     points = [first_point] + random.sample(other_points, random.choice([0, 0, 0, 1]))
     ending = random.choice(["revoke", "revoke", "revoke", "bulk revoke", "lock", "offboard", "expiry"])
     # A user who never connects tests that commands do not fail because of unrelated exposures.
@@ -173,13 +194,13 @@ def visit_randomly(run, random, first_point):
     if ending == "offboard":  # An offboarded user cannot be locked.
         second_commands = [visit.offboard]
     second_pause_s = random.choice([0, 0, 1, 3])
+    # After a successful revocation, no exposure concerns the user, so the second commands must succeed.
+    always_continues = random.random() < 0.3
 
     for point in points:
         access = visit.grant(point, SHORT_GRANT_S if ending == "expiry" else LONG_GRANT_S)
-        for _ in range(0 if is_idle else CONNECT_ATTEMPTS):
-            if visit.try_connect(access):
-                break
-            time.sleep(0.25)
+        if not is_idle:
+            visit.connect_briefly(access)
 
     if ending == "expiry":
         for access in visit.accesses:
@@ -195,8 +216,29 @@ def visit_randomly(run, random, first_point):
         }
         has_failed = commands[ending]().result != "OK"
 
-    if has_failed:
+    if has_failed or always_continues:
         for command in second_commands:
             time.sleep(second_pause_s)
             command()
     visit.finish()
+
+
+def visit_during_operation(run, random, name):
+    """Opens a session at each enforcement point that the routine operation affects, and performs the operation. Each
+    user loses access during the operation or soon afterwards. Returns the threads that finish the visits."""
+
+    def end_access(visit, pause_s, command):
+        time.sleep(pause_s)
+        command(visit)
+        visit.finish()
+
+    operation, points = run.operations.list_all()[name]
+    visits = [Visit(run) for _ in points]
+    accesses = [visit.grant(point) for visit, point in zip(visits, points)]
+    if any([visit.connect_briefly(access) for visit, access in zip(visits, accesses)]):
+        run.oracles.count(f"operations with an open session: {name}")
+    commands = Visit.bulk_revoke, Visit.lock, Visit.offboard, lambda visit: visit.revoke(visit.accesses[0])
+    with operation():
+        threads = [run.spawn(end_access, visit, random.uniform(0, 4), random.choice(commands)) for visit in visits]
+        time.sleep(random.choice(OPERATION_DURATIONS_S))
+    return threads
