@@ -550,6 +550,36 @@ role.write = orders_write
         self.assertEqual(self.server.backends("dev1"), [])
         self.assertEqual(bystander.communicate("SELECT 'still here'")[0].split(), ["app", "still", "here"])
 
+    def test_G5_a_login_that_withholds_its_password_cannot_assume_the_role_after_the_revocation(self):
+        """A group in pg_hba.conf makes the backend cache the account's memberships before it requests the password."""
+        hba = (self.server.data / "pg_hba.conf").read_text()
+        self.addCleanup(self.server.reload)
+        self.addCleanup(self.server.set_hba, hba)
+        self.server.sql("CREATE ROLE staff; ALTER ROLE dev1 PASSWORD 'secret'")
+        self.addCleanup(self.server.sql, "DROP ROLE staff; ALTER ROLE dev1 PASSWORD NULL")
+        self.server.set_hba("host all +staff 127.0.0.1/32 reject\nhost all dev1 127.0.0.1/32 password\n" + hba)
+        self.server.reload()
+        grant = self.grant()
+
+        def send(login, kind, body):
+            login.sendall(kind + (len(body) + 4).to_bytes(4, "big") + body)
+
+        def start_login():
+            login = self.enterContext(socket.create_connection(("127.0.0.1", self.server.port)))
+            send(login, b"", b"\0\3\0\0user\0dev1\0database\0postgres\0\0")
+            return login.recv(9, socket.MSG_WAITALL) == b"R\0\0\0\x08\0\0\0\3" and login
+
+        login = eventually("the server requests the password", start_login)
+        with self.server.session("app", "orders") as bystander:
+            is_confirmed = self.revoke(grant, code=None).returncode == 0
+            send(login, b"p", b"secret\0")
+            with contextlib.suppress(ConnectionError):
+                send(login, b"Q", b"SET ROLE orders_read\0")
+                send(login, b"X", b"")
+                self.assertFalse(b"SET\0" in login.makefile("rb").read() and is_confirmed)
+            wait_enforced(self.cluster, grant)
+            self.assertEqual((self.server.backends("dev1"), bystander.ask("SELECT 1")), ([], "1"))
+
     @starts_own_provisioner
     def test_G5_a_grant_on_an_abandoned_connection_cannot_follow_the_revocation(self):
         for name in "timeout", "restart":
@@ -614,6 +644,21 @@ role.write = orders_write
         standby.sql("SELECT pg_wal_replay_resume()")
         wait_enforced(self.cluster, first)
         self.assert_session_is_terminated(standby, second)
+
+    @starts_own_provisioner
+    def test_G5_a_session_that_blocks_the_replay_of_its_revocation_is_terminated(self):
+        standby = self.start_with_standby("blocked")
+        standby.configure({"max_standby_streaming_delay": -1})
+        standby.reload()
+        self.server.sql("CREATE TABLE items (); GRANT SELECT ON items TO orders_read", "orders")
+        grant = self.grant()
+        eventually("dev1 can read", lambda: standby.psql("dev1", "TABLE items", "orders").returncode == 0)
+        with standby.session("dev1", "orders") as session, standby.session("app", "orders") as bystander:
+            session.ask("BEGIN; TABLE items")
+            self.server.sql("TRUNCATE items", "orders")
+            self.revoke(grant, until="committed")
+            wait_enforced(self.cluster, grant)
+            self.assertEqual((standby.backends("dev1"), bystander.ask("SELECT 1")), ([], "1"))
 
     @starts_own_provisioner
     def test_restarts_and_a_switchover_need_no_attestation(self):

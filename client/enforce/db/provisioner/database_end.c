@@ -95,6 +95,22 @@ static bool is_due_on(const struct access *access, uint32_t server, enum phase p
            (server == primary || access->moments[primary] != 0);
 }
 
+/* Terminates the account's connections on a follower that has not replayed the REVOKE in time, because they still have
+ * the role and may be blocking the replay. This is no evidence, and is repeated until the replay. It is therefore
+ * omitted if another grant allows the account to connect. Returns false if the server is unresponsive. */
+static bool disconnect_before_replay(struct database *database, uint32_t server, const struct access *access)
+{
+    struct servers *servers = &database->servers;
+    const struct server_end end = {&access->at, SERVER_KEEPS_ROLE};
+    struct lapse_error error;
+    int64_t moment;
+    if (access->phase != LATE || what_account_keeps(database, access) != SERVER_KEEPS_NOTHING)
+        return true;
+    const lapse_result result = servers->kind->end(servers->all[server].server, false, &end, 1, &moment, &error);
+    servers_note(servers, server, result, &error);
+    return result.code != LAPSE_UNAVAILABLE;
+}
+
 /* Sends one server the terminations that are due there. Returns false if the server is unresponsive. */
 static bool terminate_on_server(struct database *database, uint32_t server, enum phase phase)
 {
@@ -119,6 +135,7 @@ static bool terminate_on_server(struct database *database, uint32_t server, enum
         }
         if (!lapse_is_ok(replayed)) {
             access->error = error;
+            is_responsive = disconnect_before_replay(database, server, access);
             continue;
         }
         if (!access->is_followed) {

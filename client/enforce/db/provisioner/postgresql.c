@@ -37,7 +37,7 @@ struct faults {
     void *arg;
 };
 
-/* A backend that has authenticated, but that pg_stat_activity may not list under its account yet. */
+/* A backend that can assume a role, but that pg_stat_activity may not list under its account yet. */
 struct starting_backend {
     char pid[16], transaction[32]; /* Together, they identify the backend's startup. */
     int64_t began;                 /* The server's time at the first poll that found the backend. */
@@ -373,10 +373,16 @@ static lapse_result give_role(struct server *server, bool is_primary, const stru
 
 /* A backend can assume a role during its startup, before pg_stat_activity lists it. It holds this lock on its database
  * from its authentication until it is listed. Acquiring the lock refreshes its catalog caches, so a backend that does
- * not hold the lock yet will see every committed REVOKE. */
+ * not hold the lock yet will see every committed REVOKE, except as described below. */
 #define STARTUP_LOCKS                                                                                                  \
     "pg_locks WHERE locktype = 'object' AND classid = 'pg_database'::regclass AND mode = 'RowExclusiveLock' AND "      \
     "granted"
+/* A group in pg_hba.conf makes a backend cache its account's memberships before it requests the password, and that
+ * cache is not refreshed during the startup. Before PostgreSQL 16, SET ROLE uses the cache. Such a backend is not
+ * listed yet, but has started a transaction. Only a superuser may read pg_hba.conf or signal the backend. */
+#define AUTHENTICATION_LOCKS                                                                                           \
+    "pg_locks l WHERE current_setting('server_version_num')::int < 160000 AND virtualxid = virtualtransaction AND "    \
+    "NOT EXISTS (SELECT FROM pg_stat_activity a WHERE a.pid = l.pid)"
 
 static struct starting_backend find_starting(const struct server *server, const char *pid, const char *transaction,
                                              int64_t now)
@@ -393,7 +399,8 @@ static struct starting_backend find_starting(const struct server *server, const 
 /* Updates the list of starting backends. Sets `*now` to a time after the start of each of them. */
 static lapse_result poll_starting(struct server *server, int64_t *now, struct lapse_error *error)
 {
-    static const char sql[] = "SELECT pid, virtualtransaction, NULL FROM " STARTUP_LOCKS
+    static const char sql[] = "SELECT pid, virtualtransaction, NULL::bigint FROM " AUTHENTICATION_LOCKS
+                              " UNION SELECT pid, virtualtransaction, NULL FROM " STARTUP_LOCKS
                               " UNION ALL SELECT NULL, NULL, " NOW_US " ORDER BY 1";
     PGresult *rows = NULL;
     lapse_result result = run_query(server, sql, NULL, NULL, &rows, error);
