@@ -159,6 +159,31 @@ class Jobs(WithServer):
         eventually("the gateway resolves the exposure", lambda: not cluster.exposures("mcp-expiry"))
         self.assertFalse(is_alive(job))
 
+    def test_a_revocation_succeeds_although_the_job_of_an_expired_grant_is_an_exposure(self):
+        agent = Agent(self.start("exposed", tls=True))
+        self.begin_waiting(agent)
+        grant = agent.request("job")
+        agent.gateway.catch_up(grant.id, agent.user)
+        job = agent.start_job()
+        cluster.lapse(agent.user, "drop", grant.id, code=None)
+        eventually("the gateway reports the job", lambda: cluster.exposures("mcp-exposed"))
+        stop_access("revoke", agent.task)
+        self.assertFalse(is_alive(job))
+
+    def test_a_server_is_restarted_above_the_limit_of_retained_sessions_after_its_valid_calls_have_finished(self):
+        agent = Agent(self.start("many", tls=True, more="[tool move]\nresource-suffix = ${names[]}\n"))
+        agent.gateway.catch_up(agent.request("move/*").id, agent.user)
+        server, names = agent.call("pid"), [str(number) for number in range(512)]
+        for batch in names[:256], names[256:511], names[:256]:
+            self.assertEqual(agent.call("move", names=batch), '"done"')
+        self.assertEqual(agent.call("pid"), server, "512 sessions, including that of this tool, are within the limit")
+        waiting = self.begin_waiting(agent)
+        self.assertEqual(agent.call("move", names=names[511:]), '"done"')
+        self.assertEqual(agent.call("pid"), server)
+        self.finish_waiting(agent, waiting)
+        self.assertNotEqual(agent.call("pid"), server)
+        self.assertEqual((is_alive(int(server)), cluster.exposures("mcp-many")), (False, []))
+
     def test_G3_a_job_does_not_outlive_its_grant_even_if_the_gateway_is_frozen(self):
         agent = Agent(self.start("frozen", more="[access]\nrequests = no\n"))
         durations_ms = itertools.chain((3000, 10_000), itertools.repeat(30_000))
