@@ -526,8 +526,6 @@ static void run_grant_commands(struct run *run)
     measure(run, "", about_latest(run, COMMAND_COMPLETE, USER));
     measure(run, "manual", request(run, USER, MANUAL_RESOURCE));
     measure(run, "", about_latest(run, COMMAND_APPROVE, "user:app1"));
-    prepare(run, request(run, USER, MANUAL_RESOURCE));
-    measure(run, "", about_latest(run, COMMAND_DENY, "user:app1"));
     measure(run, "before the first login", request(run, NEWCOMER, RESOURCE));
     measure(run, "", about_latest(run, COMMAND_CANCEL, USER));
     measure(run, "derived", derive(run, run->root, USER, RESOURCE));
@@ -547,6 +545,9 @@ static void run_grant_commands(struct run *run)
     const uint64_t parent = run->n_grants;
     prepare(run, derive(run, parent, USER, "mcp/jobs/derived"));
     measure(run, "parent of a task", fixture_about(COMMAND_COMPLETE, parent, USER));
+    /* The denial comes last, because overlapping requests need an approver afterwards. */
+    prepare(run, request(run, USER, MANUAL_RESOURCE));
+    measure(run, "", about_latest(run, COMMAND_DENY, "user:app1"));
 }
 
 static void run_point_commands(struct run *run)
