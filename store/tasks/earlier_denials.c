@@ -13,7 +13,8 @@
 struct denial_search {
     const struct apply *apply;
     const struct grant *terms;
-    bool is_workload_task;  /* The request belongs to the task of a workload, so resources outside mcp/ count too. */
+    bool is_workload_task;  /* The request belongs to the task of a workload. */
+    bool is_agent_request;  /* concerns_ai_agent() is true for the request itself. */
     struct slice initiator; /* The principal that started the request's task, or the caller if there is no task. */
     /* The revisions at which the request's task started, and at which an approver approved it. Each is 0 if it is
      * unknown. `started_revision` is UINT64_MAX unless the request joins an existing task. */
@@ -70,6 +71,14 @@ static bool is_reversed(const struct denial_search *search, const struct grant *
            search->task_approved_revision > denial->ended_revision;
 }
 
+/* Returns true if the grant concerns an AI agent: it covers MCP tools, or it or the request is part of a workload's
+ * task. */
+static bool concerns_ai_agent(const struct denial_search *search, const struct grant *grant)
+{
+    return search->is_workload_task || resource_overlaps(slice_str(PRESENTER_RESOURCES), grant->resource) ||
+           (!grant_id_is_zero(grant->task_id) && !principal_is_person(grant->subject));
+}
+
 static bool examine_grant(struct subject_search *index_search, uint32_t slot)
 {
     struct denial_search *search = index_search->arg;
@@ -83,10 +92,9 @@ static bool examine_grant(struct subject_search *index_search, uint32_t slot)
     if (n_shared == terms->n_actions && resource_covers(grant.resource, terms->resource) &&
         get_approval_revision(&grant) > search->approved_revision)
         search->approved_revision = grant.approved_revision;
-    if (n_shared > 0 &&
-        (search->is_workload_task || resource_overlaps(slice_str(PRESENTER_RESOURCES), grant.resource)) &&
-        read_denial(search->apply->store, slot, &grant) && grant.ended_revision > search->denied_revision &&
-        !is_confined_to_task(search, &grant) && !is_reversed(search, &grant))
+    if (n_shared > 0 && concerns_ai_agent(search, &grant) && read_denial(search->apply->store, slot, &grant) &&
+        grant.ended_revision > search->denied_revision && !is_confined_to_task(search, &grant) &&
+        !is_reversed(search, &grant))
         search->denied_revision = grant.ended_revision;
     return ++search->n_examined < LIMIT_POLICY_GRANT_SCAN;
 }
@@ -96,16 +104,17 @@ static bool has_denial(struct denial_search *search, struct slice principal)
 {
     const struct store *store = search->apply->store;
     const struct person_names person = accounts_names(store, principal);
+    /* Any other request can only repeat a grant of a task that has ended, so live grants are irrelevant to it. */
+    const bool includes_live = search->is_agent_request && store->bulk_revocations.n > 0;
     struct subject_search index_search = {.resource = search->terms->resource,
-                                          .criterion = store->bulk_revocations.n > 0 ? SUBJECT_LIVE_OR_REVIEWED
-                                                                                     : SUBJECT_REVIEWED,
+                                          .criterion = includes_live ? SUBJECT_LIVE_OR_REVIEWED : SUBJECT_REVIEWED,
                                           .visit = examine_grant,
                                           .arg = search};
     for (uint32_t i = 0; i < person.n && search->n_examined < LIMIT_POLICY_GRANT_SCAN; i++) {
         index_search.subject = person.names[i];
         subject_index_search(store, &index_search);
     }
-    return search->n_examined >= LIMIT_POLICY_GRANT_SCAN ||
+    return (search->n_examined >= LIMIT_POLICY_GRANT_SCAN && search->is_agent_request) ||
            (search->denied_revision > 0 && search->denied_revision >= search->approved_revision);
 }
 
@@ -120,7 +129,8 @@ bool earlier_denials_apply(const struct apply *apply, const struct grant *terms,
                                    .initiator = has_task ? request->task.requester : caller,
                                    .started_revision = request->relation == TASK_WITHIN ? 0 : UINT64_MAX};
     struct grant root;
-    if (!search.is_workload_task && !resource_overlaps(slice_str(PRESENTER_RESOURCES), terms->resource))
+    search.is_agent_request = concerns_ai_agent(&search, terms);
+    if (!search.is_agent_request && apply->store->objects.kinds[OBJECT_TASK].n == 0)
         return false;
     if (request->relation == TASK_WITHIN && store_get(apply->store, request->task.id, &root)) {
         search.started_revision = root.requested_revision;

@@ -6,7 +6,8 @@
 #include "store/tasks/task_requests.h"
 
 /* Returns true if the request needs manual approval because of an earlier denial or revocation. Call it after
- * task_request_decide(). It examines at most LIMIT_POLICY_GRANT_SCAN grants, and returns true if there are more. */
+ * task_request_decide(). It examines at most LIMIT_POLICY_GRANT_SCAN grants. If there are more, it returns true for a
+ * request for MCP tools or in a workload's task. */
 bool earlier_denials_apply(const struct apply *apply, const struct grant *terms, const struct task_request *request);
 
 #endif
