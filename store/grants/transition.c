@@ -60,7 +60,7 @@ static void move_grant(struct apply *apply, uint32_t slot, const struct transiti
         timers_arm(store, slot);
     if (before == GRANT_NONE)
         subject_index_add(store, slot);
-    else if (stays && before != next)
+    else if (stays && (before != next || record->uses > 0))
         subject_index_update(store, slot);
     struct grant grant;
     slot_read(store, slot, &grant);

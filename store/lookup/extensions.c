@@ -68,6 +68,11 @@ static bool is_live(const struct apply *apply, uint32_t slot)
     return slot != 0 && !grant_state_is_ended(state_at(apply->store, slot, apply->now_ms));
 }
 
+bool extension_is_by_point(const struct store *store, const struct grant *terms)
+{
+    return store->level >= LEVEL_SECOND && !grant_id_is_zero(terms->extends) && terms->requested_via.len > 0;
+}
+
 /* Returns the reason why this grant can never be extended, or NULL. */
 static const char *find_obstacle(const struct grant *old)
 {

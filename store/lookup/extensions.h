@@ -29,6 +29,9 @@ uint32_t extension_next(const struct store *store, uint32_t slot);
 /* Writes the slots of the other live grants in the same series of extensions, including pending requests, to `others`.
  * Returns their number. */
 uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t others[LIMIT_EXTENSIONS]);
+/* Returns true, at feature level 2, for an extension that an enforcement point requests on its own initiative. It does
+ * not count as a request of its subject. */
+bool extension_is_by_point(const struct store *store, const struct grant *terms);
 /* Completes a request for an extension with the parameters of the grant that it extends. Returns NOT_FOUND,
  * PERMISSION_DENIED, FAILED_PRECONDITION or OUT_OF_RANGE if the caller cannot extend that grant for the requested
  * time. */

@@ -10,6 +10,9 @@
 
 #include <stdlib.h>
 
+#include "base/minmax.h"
+#include "proto/command/levels.h"
+#include "proto/grant/prospect.h"
 #include "store/lookup/extensions.h"
 #include "store/lookup/grant_state.h"
 #include "store/state/subject_index.h"
@@ -66,18 +69,34 @@ static bool is_continued(const struct usage_count *count, uint32_t slot)
            is_live(count, next);
 }
 
+/* Returns true, at feature level 2, if the live grant is for MCP tools and has no uses left. A gateway keeps such a
+ * grant active long after its last use, so that it can be revoked while a background job may be running. */
+static bool is_retained(const struct store *store, uint32_t slot)
+{
+    const struct record *record = store_record(store, slot);
+    struct grant terms;
+    if (store->level < LEVEL_SECOND || record->uses == 0)
+        return false;
+    slot_read_shared(store, slot, &terms);
+    return record->uses == terms.max_uses &&
+           resource_covers(slice_str(PRESENTER_RESOURCES), store_string(store, record->resource));
+}
+
 static bool count_concurrent(struct subject_search *search, uint32_t slot)
 {
     struct usage_count *count = search->arg;
-    count->usage.concurrent += is_live(count, slot) && !is_continued(count, slot) && !is_extended(count, slot);
+    count->usage.concurrent += is_live(count, slot) && !is_retained(count->store, slot) && !is_continued(count, slot) &&
+                               !is_extended(count, slot);
     return count->usage.concurrent <= count->limits->concurrent;
 }
 
 static bool count_request(struct subject_search *search, uint32_t slot)
 {
     struct usage_count *count = search->arg;
-    (void)slot;
-    return ++count->usage.requests <= count->limits->requests;
+    struct grant terms;
+    slot_read_shared(count->store, slot, &terms);
+    count->usage.requests += !extension_is_by_point(count->store, &terms);
+    return count->usage.requests <= count->limits->requests;
 }
 
 static bool count_resource(struct subject_search *search, uint32_t slot)
@@ -89,15 +108,19 @@ static bool count_resource(struct subject_search *search, uint32_t slot)
 }
 
 /* Stops at a grant that has ended within the cool-down. A grant that has effectively ended, but whose final event is
- * still pending, is treated as having ended just now. */
+ * still pending, is treated as having ended just now. A retained grant is treated as having ended at its last
+ * recorded use. */
 static bool find_recent_end(struct subject_search *search, uint32_t slot)
 {
     struct usage_count *count = search->arg;
     struct grant grant;
-    if (is_live(count, slot) || is_extended(count, slot))
+    const bool has_ended = !is_live(count, slot);
+    if (!(has_ended || is_retained(count->store, slot)) || is_extended(count, slot))
         return true;
     slot_read(count->store, slot, &grant);
-    const int64_t since_ms = grant.ended_ms == 0 ? 0 : count->request->now_ms - grant.ended_ms;
+    const int64_t ended_ms =
+        has_ended ? grant.ended_ms : min_i64(max_i64(grant.activated_ms, grant.last_use_ms), count->request->now_ms);
+    const int64_t since_ms = ended_ms == 0 ? 0 : count->request->now_ms - ended_ms;
     if (since_ms < count->limits->cool_down_ms)
         count->usage.since_end_ms = since_ms;
     return count->usage.since_end_ms < 0;

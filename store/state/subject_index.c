@@ -43,16 +43,19 @@ void subject_index_free(struct store *store)
 
 /* --- Keys --------------------------------------------------------------------------------------------------------- */
 
-/* Returns the earliest time at which a live grant can end without an event of its own, apart from bulk revocations. */
+/* Returns the earliest time at which a live grant can end without an event of its own, apart from bulk revocations.
+ * Returns 0 for a grant that has no uses left. */
 static uint64_t compute_due_ms(const struct store *store, uint32_t slot)
 {
     const struct record *record = store_record(store, slot);
     struct grant terms;
     if (parent_index_parent(store, slot) != 0)
         return 0;
-    if (record->state != GRANT_PENDING)
+    if (record->state != GRANT_PENDING && record->uses == 0)
         return u48_get(record->deadline_ms);
     slot_read_shared(store, slot, &terms);
+    if (record->state != GRANT_PENDING)
+        return record->uses == terms.max_uses ? 0 : u48_get(record->deadline_ms);
     return (uint64_t)pending_until_ms(&terms, (int64_t)u48_get(record->requested_ms));
 }
 

@@ -14,7 +14,7 @@ enum subject_criterion {
     SUBJECT_REQUESTED_AFTER, /* Requested after `time_ms`. */
     SUBJECT_ENDED_AFTER,     /* The final event was recorded after `time_ms`. */
     SUBJECT_ACTIVE_AFTER,    /* ACTIVE, with a deadline after `time_ms`. */
-    SUBJECT_DUE_BY,          /* Live, and either derived or with a deadline or timeout at or before `time_ms`. */
+    SUBJECT_DUE_BY,          /* Live, and derived, used up, or with a deadline or timeout at or before `time_ms`. */
     SUBJECT_LIVE,
     SUBJECT_PENDING,
     SUBJECT_REVIEWED, /* Approved by an approver, or denied or revoked by a principal other than the subject. */

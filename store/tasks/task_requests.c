@@ -14,6 +14,7 @@
 #include "proto/policy/admin_roles.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/cluster_lookup.h"
+#include "store/lookup/extensions.h"
 #include "store/lookup/policy_index.h"
 #include "store/tasks/tasks.h"
 
@@ -204,6 +205,12 @@ static lapse_result fail_budget_exhausted(struct apply *apply, const struct task
                       id, budget, unit, budget == 1 ? "" : "s");
 }
 
+/* Returns true if the request counts towards the task's budget of requests. */
+static bool spends_request(const struct apply *apply)
+{
+    return !extension_is_by_point(apply->store, &apply->command->request.terms);
+}
+
 static lapse_result check_budget(struct apply *apply, const struct grant *terms, struct task_request *request)
 {
     const struct task *task = &request->task;
@@ -212,7 +219,7 @@ static lapse_result check_budget(struct apply *apply, const struct grant *terms,
         !slice_equal(terms->subject, task->agent) && !tasks_have_member(apply->store, task->id, terms->subject);
     if (budget->uses > 0 && task->uses == budget->uses)
         return fail_budget_exhausted(apply, task, budget->uses, "use", LAPSE_RESOURCE_EXHAUSTED);
-    if (budget->requests > 0 && task->requests >= budget->requests)
+    if (budget->requests > 0 && task->requests >= budget->requests && spends_request(apply))
         return fail_budget_exhausted(apply, task, budget->requests, "request", LAPSE_RESOURCE_EXHAUSTED);
     if (request->new_helper && task->helpers >= budget->helpers)
         return fail_budget_exhausted(apply, task, budget->helpers, "helper", LAPSE_RESOURCE_EXHAUSTED);
@@ -337,7 +344,7 @@ void task_request_carry_out(struct apply *apply, const struct grant *terms, stru
     if (request->relation == TASK_BEGINS) {
         tasks_begin(apply, task);
     } else {
-        task->requests += task->requests < UINT32_MAX;
+        task->requests += task->requests < UINT32_MAX && spends_request(apply);
         task->scope = widen_scope(task->scope, terms->resource, scope);
         tasks_update(apply->store, task);
     }

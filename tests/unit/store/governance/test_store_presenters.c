@@ -353,6 +353,23 @@ Test(presenters, a_bulk_revocation_persists_in_a_task_and_in_the_next_one)
     store_free(store);
 }
 
+Test(presenters, an_ai_agent_does_not_undo_a_revocation_by_leaving_its_task)
+{
+    struct store *store =
+        at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS, .pause_ms = 1000}, false));
+    fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/a"), T0);
+    fixture_must(store, task_ask(2, AGENT, NULL, "db/a"), T0);
+    fixture_must(store, task_ask(3, AGENT, NULL, "db/b"), T0);
+    fixture_must(store, task_ask(4, HELPER, NULL, "db/a"), T0);
+    fixture_must(store, revoke_resource("db/a"), T0);
+    fixture_must(store, fixture_about(COMMAND_COMPLETE, 1, AGENT), T0);
+    tasks_advance(store, T0 + 2000);
+    expect(is_stopped(store, task_ask(5, AGENT, NULL, "db/a"), T0 + 2000));
+    expect(!is_stopped(store, task_ask(6, AGENT, NULL, "db/b"), T0 + 2000));
+    expect(!is_stopped(store, task_ask(7, HELPER, NULL, "db/a"), T0 + 2000), "its grant belonged to no task");
+    store_free(store);
+}
+
 Test(presenters, only_a_person_or_an_approver_restarts_a_revoked_task_and_other_tasks_continue)
 {
     struct store *store =
@@ -446,6 +463,75 @@ Test(presenters, a_grant_stays_revocable_while_its_last_use_runs)
         fixture_must(copy, revoked ? fixture_about(COMMAND_REVOKE, 1, "user:ops") : over, T0);
         expect_eq(fixture_state(copy, 1), revoked ? GRANT_REVOKED : GRANT_EXHAUSTED);
         store_free(copy);
+        store_free(store);
+    }
+}
+
+/* Returns a store that approves "read" automatically within these limits, and in which "connect" starts a task. */
+static struct store *store_with_limits(struct policy_limits limits, uint32_t budget_requests, bool is_second)
+{
+    struct policy_rule rules[] = {governed_rule("read", "mcp/files/read"), governed_rule("token", "mcp/files/*")};
+    rules[0].automatic = rules[1].automatic = true;
+    rules[0].limits = limits;
+    rules[1].actions = (struct policy_patterns){(struct slice[]){slice_str("connect")}, 1};
+    rules[1].budget = (struct task_budget){.time_ms = HOUR_MS, .requests = budget_requests};
+    struct store *store = store_with_gateway();
+    struct command policy = governed_policy(rules, ARRAY_LEN(rules));
+    fixture_must(store, policy, T0);
+    return is_second ? at_second_level(store) : store;
+}
+
+/* Requests a grant for one use, and starts that use. Returns false if the request is refused. */
+static bool start_single_use(struct store *store, uint64_t number, int64_t time_ms)
+{
+    struct command request = request_through(GATEWAY, number, AGENT, "mcp/files/read");
+    struct command use = fixture_about(COMMAND_USE, number, GATEWAY);
+    request.request.terms.max_uses = 1;
+    use.use.in_progress = true;
+    if (fixture_apply(store, request, time_ms).error.code != LAPSE_OK)
+        return false;
+    fixture_must(store, use, time_ms);
+    return true;
+}
+
+Test(presenters, a_used_up_grant_is_not_concurrent_and_starts_the_cool_down)
+{
+    for (int is_second = 0; is_second < 2; is_second++) {
+        struct store *store = store_with_limits((struct policy_limits){.concurrent = 1}, 0, is_second);
+        expect(start_single_use(store, 1, T0));
+        expect_eq(start_single_use(store, 2, T0), is_second);
+        store_free(store);
+        store = store_with_limits((struct policy_limits){.cool_down_ms = 1000}, 0, is_second);
+        expect(start_single_use(store, 1, T0));
+        struct store *copy = restored_from(store);
+        expect_eq(start_single_use(copy, 2, T0 + 999), !is_second);
+        store_free(copy);
+        expect_eq(start_single_use(store, 2, T0 + 999), !is_second);
+        expect(start_single_use(store, 3, T0 + 1000));
+        store_free(store);
+    }
+}
+
+Test(presenters, the_extensions_of_a_gateway_do_not_count_as_requests)
+{
+    for (int variant = 0; variant < 4; variant++) {
+        const bool is_second = variant % 2, has_budget = variant / 2;
+        const struct policy_limits rate = {.requests = has_budget ? 100 : 3, .window_ms = HOUR_MS};
+        struct store *store = store_with_limits(rate, has_budget ? 2 : 0, is_second);
+        const struct command extension = {.type = COMMAND_REQUEST,
+                                          .principal = S(GATEWAY),
+                                          .request = {.grant = fixture_id(3),
+                                                      .terms = {.extends = fixture_id(2),
+                                                                .subject = S(AGENT),
+                                                                .requested_via = S(GATEWAY),
+                                                                .duration_ms = 60000,
+                                                                .justification = S("longer")}}};
+        give_token(store, 1, AGENT, AGENT);
+        fixture_must(store, request_through(GATEWAY, 2, AGENT, "mcp/files/read"), T0);
+        fixture_must(store, extension, T0);
+        expect_eq(fixture_apply(store, task_ask(4, AGENT, NULL, "mcp/files/read"), T0).error.code == LAPSE_OK,
+                  is_second);
+        expect(fixture_apply(store, task_ask(5, AGENT, NULL, "mcp/files/read"), T0).error.code != LAPSE_OK);
         store_free(store);
     }
 }
