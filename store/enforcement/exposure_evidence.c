@@ -64,6 +64,17 @@ static bool find_own(const struct store *store, const struct reporter *reporter,
     return false;
 }
 
+/* Finds the record of record_open_grants(). An open ABSENT exposure is not that record. It belongs to an earlier
+ * registration, because the store forgets an ended instance and then accepts its ID again. */
+static bool find_open_grants(const struct store *store, const struct reporter *reporter, uint32_t *i)
+{
+    const struct exposure_range range = own_range(store, reporter);
+    for (*i = range.first; *i < range.end; ++*i)
+        if (exposure_at(store, *i)->resolution == RESOLUTION_REPLACED && is_own(reporter, exposure_at(store, *i)))
+            return true;
+    return false;
+}
+
 /* Returns the time by which work that the point starts within `delay_ms` has finished, or 0 if the point has no
  * `max_work_ms`. */
 static int64_t attest_time(const struct apply *apply, const struct reporter *reporter, int64_t delay_ms)
@@ -183,7 +194,7 @@ static void record_open_grants(struct apply *apply, const struct reporter *repor
     struct exposure exposure = new_exposure(apply, reporter, EXPOSURE_ABSENT, "");
     struct buf grants;
     uint32_t i;
-    if (find_own(store, reporter, EXPOSURE_ABSENT, &i))
+    if (find_open_grants(store, reporter, &i))
         exposure_remove(store, i);
     buf_init(&grants, LIMIT_OBJECT_BYTES);
     if (!exposures_are_full(store, exposure.principal) &&
@@ -473,12 +484,19 @@ static bool has_admitted_nothing(const struct store *store, const struct point *
     return point->synchronizing && !(store_epoch_start(store, &start) && point->revision <= start.revision);
 }
 
-/* Returns true if the instance has an unconfirmed revocation whose grants the store may have removed. */
-static bool has_old_revocations(const struct store *store, const struct reporter *reporter)
+/* Returns true if the instance has an unconfirmed revocation whose grants the store may have removed. After a long
+ * outage of the cluster, the store removes them before the lease expires, while their barrier is still open. */
+static bool has_old_revocations(const struct store *store, const struct reporter *reporter, uint32_t point)
 {
+    const struct barriers *barriers = &store->barriers;
+    const int64_t old_ms = store->time_ms - store->retention_ms / 2;
     uint32_t i;
-    return store->level >= LEVEL_SECOND && find_own(store, reporter, EXPOSURE_UNCONFIRMED, &i) &&
-           exposure_at(store, i)->since_ms <= store->time_ms - store->retention_ms / 2;
+    if (store->level < LEVEL_SECOND)
+        return false;
+    if (points_at(&store->points, point)->waits > 0 &&
+        (int64_t)u48_get(barrier_at(barriers, barriers->open.oldest)->time_ms) <= old_ms)
+        return true;
+    return find_own(store, reporter, EXPOSURE_UNCONFIRMED, &i) && exposure_at(store, i)->since_ms <= old_ms;
 }
 
 /* Returns true if many instances with this scope have just ended. Their further exposures list no grants, which bounds
@@ -577,7 +595,7 @@ static void record_absence(struct apply *apply, uint32_t point, enum point_end e
         exposure_open(apply, &exposure);
     } else {
         open_with_usable_grants(apply, &exposure, &usable,
-                                is_truncated || has_old_revocations(store, &reporter) ||
+                                is_truncated || has_old_revocations(store, &reporter, point) ||
                                     may_miss_grants(store, point, usable.after_revision));
     }
 }
@@ -598,7 +616,7 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
     const bool has_unlisted_sessions = find_own(store, &reporter, EXPOSURE_TRUNCATED, &i) || end == POINT_END_LEFT_OPEN;
     struct buf named;
     buf_init(&named, LIMIT_OBJECT_BYTES);
-    if (find_own(store, &reporter, EXPOSURE_ABSENT, &i)) {
+    if (find_open_grants(store, &reporter, &i)) {
         CHECK(lapse_is_ok(buf_append(&named, exposure_at(store, i)->grants.data, exposure_at(store, i)->grants.len)));
         exposure_remove(store, i);
     }

@@ -155,7 +155,7 @@ static uint32_t add_keys(struct store *store, uint32_t first, const struct acces
         uint64_t keys[GRANT_KEYS_MAX + 1];
         slot_read(store, slot, &grant);
         uint32_t n = grant_keys_all(&grant, tasks_find(store, grant.task_id, &task) ? &task : NULL, keys);
-        if (slot != first || extension_next(store, slot) != 0)
+        if (slot != first || extension_may_have_series(store, slot))
             keys[n++] = series_key(store, slot);
         for (uint32_t i = 0; i < n; i++)
             add_entry(store, hash_entry(keys[i], access->relation, access->pattern), access->period);

@@ -1,5 +1,6 @@
 #include "store/operations/object_kinds.h"
 
+#include "proto/command/levels.h"
 #include "store/changes/objects.h"
 #include "store/cluster/cluster.h"
 #include "store/cluster/webhook_cursors.h"
@@ -61,6 +62,16 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_EXPOSURE_SUMMARY] = &summary_module,
 };
 
+/* The cost of searching the scope of a check-only point for its grants, as an equivalent number of timers. */
+#define SCOPE_SEARCH_COST (LIMIT_ADVANCE_BATCH / 4)
+
+/* Returns true if the object's timer searches a scope. The records of a fleet are all due at the same time. */
+static bool searches_scope(const struct store *store, const struct object *object)
+{
+    return object->kind == OBJECT_EXPOSURE && store->level >= LEVEL_SECOND &&
+           exposure_at(store, store_object_from(store, OBJECT_EXPOSURE, object->name))->kind == EXPOSURE_CHECK_ONLY;
+}
+
 uint32_t object_kinds_advance(struct apply *apply, uint32_t count)
 {
     struct object_table *objects = &apply->store->objects;
@@ -69,6 +80,8 @@ uint32_t object_kinds_advance(struct apply *apply, uint32_t count)
         CHECK(modules[object->kind]->due != NULL);
         const bool is_task = object->kind == OBJECT_TASK;
         const uint32_t before = apply->outcome->n_events;
+        if (searches_scope(apply->store, object))
+            count -= (uint32_t)min_i64(count - 1, SCOPE_SEARCH_COST - 1);
         modules[object->kind]->due(apply, object);
         /* Charge the additional events to the budget, because the end of a task also revokes its grants. */
         if (is_task)

@@ -230,6 +230,64 @@ Test(store_exposure_windows, E3_an_instance_that_has_not_confirmed_for_long_has_
     points_finish(store);
 }
 
+Test(store_exposure_windows, E3_a_revocation_that_is_pending_during_a_long_outage_does_not_succeed)
+{
+    struct store *store = new_store();
+    add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
+    add_fillers(store, "web/shop", DAY_MS);
+    activate(store, 1, AGENT, "web/shop", DAY_MS);
+    activate(store, 2, HELPER, "db/orders", DAY_MS);
+    const uint64_t id = must_apply(store, offboard_command(AGENT));
+    advance_by(store, 0);
+    advance_by(store, 2 * HOUR_MS);
+    expect_eq(fixture_state(store, 1), 0);
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    expect(points_barrier(store, id).done);
+    expect_eq(points_barrier(store, id).outcome, OUTCOME_NOT_ENDED);
+    expect(is_enforced(store, fixture_about(COMMAND_REVOKE, 2, "user:ops")));
+    points_finish(store);
+}
+
+Test(store_exposure_windows, E4_a_registration_with_the_id_of_an_ended_instance_keeps_its_exposure)
+{
+    for (int has_report = 0; has_report <= 1; has_report++) {
+        struct store *store = new_store();
+        add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
+        activate(store, 1, AGENT, "web/shop", DAY_MS);
+        must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+        add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
+        if (has_report)
+            must_apply(store, fixture_report(1, (struct exposure_report){2, store_revision(store)}, NULL, 0));
+        must_apply(store, points_end(1, POINT_END_LEFT));
+        expect_not(is_enforced(store, offboard_command(AGENT)));
+        expect(is_enforced(store, offboard_command(HELPER)));
+        points_finish(store);
+    }
+}
+
+Test(store_exposure_windows, E7_a_grant_matches_the_window_of_its_removed_extension)
+{
+    struct store *store = new_store();
+    add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
+    add_point(store, 2, "web/shop", TERMINATION_WHILE_RUNNING);
+    add_fillers(store, "web/other", DAY_MS);
+    activate(store, 1, AGENT, "web/shop", MINUTE_MS);
+    must_apply(store, points_end(2, POINT_END_LEASE_EXPIRED)); /* Its list keeps grant 1 in the store. */
+    struct command command = task_ask(2, AGENT, NULL, "web/shop");
+    command.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("not done yet")};
+    must_apply(store, command);
+    advance_by(store, MINUTE_MS);
+    command = points_end(1, POINT_END_LEASE_EXPIRED);
+    command.deregister_point.confirmed_revision = store_revision(store);
+    must_apply(store, command);
+    outlast_retention(store, MINUTE_MS);
+    expect(fixture_state(store, 1) == GRANT_EXPIRED && fixture_state(store, 2) == 0);
+    struct listing listing = {0};
+    store_exposure_list(store, &(struct exposure_selector){.grant = fixture_id(1)}, S(""), note_exposure, &listing);
+    expect_eq(listing.n, 2);
+    points_finish(store);
+}
+
 Test(store_exposure_windows, E6_a_full_bucket_of_the_summary_loses_no_grant)
 {
     struct store *store = new_store();
@@ -572,6 +630,25 @@ Test(store_exposure_windows, a_stopped_check_only_point_counts_until_an_hour_aft
     expect_eq(list_for(store, "").last.kind, EXPOSURE_CHECK_ONLY);
     advance_by(store, LIMIT_CHECK_ONLY_MS);
     expect(is_enforced(store, offboard_command(AGENT)));
+    expect_eq(count_objects(store, OBJECT_EXPOSURE), 0);
+    points_finish(store);
+}
+
+Test(store_exposure_windows, G11_one_command_searches_the_scopes_of_few_stopped_check_only_points)
+{
+    enum { FLEET = 20 };
+    struct store *store = new_store();
+    char scope[64];
+    activate(store, 1, AGENT, "web/*", DAY_MS);
+    for (uint64_t i = 1; i <= FLEET; i++) {
+        add_point(store, i, format_name("web/", i, scope), TERMINATION_NONE);
+        must_apply(store, points_end(i, POINT_END_LEFT));
+    }
+    must_apply(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
+    expect_eq(count_objects(store, OBJECT_EXPOSURE), FLEET);
+    fixture_must(store, fixture_advance(LIMIT_ADVANCE_BATCH), store_time_ms(store) + LIMIT_CHECK_ONLY_MS);
+    expect_eq(count_objects(store, OBJECT_EXPOSURE), FLEET - 4);
+    advance_by(store, 0);
     expect_eq(count_objects(store, OBJECT_EXPOSURE), 0);
     points_finish(store);
 }
