@@ -13,8 +13,6 @@ import subprocess
 import sys
 import unittest
 
-import psycopg2
-
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "servers"))
 
