@@ -66,6 +66,9 @@ static void start_attempt(struct link *link)
     connection = find_hedge(link, best);
     if (connection != NULL) {
         link_hedge_opened(connection);
+        /* A plain client moves to this connection if the handshake of the current one is incomplete. */
+        if (!link->confirms_nodes && connection == link->current)
+            link->handler.on_ready(link->arg);
         return;
     }
     link_refresh(link);

@@ -4,11 +4,14 @@
 The exit of its process is detected at once. A leader that stops cleanly transfers leadership, so no early election is
 needed. A silent leader is replaced when a majority receives nothing from it."""
 
+import contextlib
 import signal
+import socket
+import threading
 import time
 import unittest
 
-from harness import Cluster, eventually, generated
+from harness import LAPSE, Cluster, eventually, generated, long_run_only, run
 
 Cluster.timing = {}  # These tests exercise elections.
 
@@ -129,6 +132,65 @@ class Failover(unittest.TestCase):
             old.resume()
             cluster.wait_ready()
             cluster.assert_one_history()
+
+
+class IdleHedgeRelay:
+    """Three endpoints for one node, which make a client complete a hedged handshake during its backoff.
+
+    The first 8 connections fail, and the 9th (current) and 10th (standby) stall. The 9th fails shortly before the 11th
+    (hedge) opens. Later connections are slow, so that the client moves to the idle hedge."""
+
+    def __init__(self, node, stack):
+        self.node, self.stack, self.connections = node, stack, []
+        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)]
+        self.endpoints = ",".join(f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners)
+        for listener in listeners:
+            self.spawn(self.accept, listener)
+
+    def spawn(self, function, *args):
+        def call():
+            with contextlib.suppress(OSError):
+                function(*args)
+
+        threading.Thread(target=call, daemon=True).start()
+
+    def accept(self, listener):
+        while True:
+            self.connections.append(client := self.stack.enter_context(listener.accept()[0]))
+            self.spawn(self.serve, client, len(self.connections))
+
+    def serve(self, client, number):
+        if number <= 8:
+            client.recv(1)
+            client.close()
+        if number <= 10:
+            return
+        if number > 11:
+            time.sleep(2.5)
+        with socket.create_connection((self.node.host, self.node.client_port)) as server:
+            self.spawn(self.forward, client, server)
+            if number == 11:
+                server.recv(1, socket.MSG_PEEK)
+                time.sleep(0.02)
+                self.connections[8].close()
+                time.sleep(0.025)
+            self.forward(server, client)
+
+    def forward(self, source, destination):
+        while data := source.recv(65536):
+            destination.sendall(data)
+
+
+class Hedging(unittest.TestCase):
+    @long_run_only
+    def test_a_waiting_call_starts_when_the_client_moves_to_an_idle_hedge(self):
+        cluster = self.enterContext(Cluster(nodes=1))
+        for attempt in range(24):  # The hedge opens during the backoff only in some attempts.
+            with contextlib.ExitStack() as stack:
+                relay = IdleHedgeRelay(cluster.nodes[0], stack)
+                # An empty cache hides the node's own address from the client.
+                environment = cluster.environment("operator") | {"XDG_CACHE_HOME": str(cluster.dir / str(attempt))}
+                run(LAPSE, "locks", "--endpoints", relay.endpoints, env=environment)
 
 
 if __name__ == "__main__":
