@@ -71,7 +71,9 @@ static void check_cause(const struct known_exposure *known)
     if (session != NULL && !session->must_end && !session->is_abandoned)
         oracle_report(PRECISION, "exposure %" PRIu64 " names %s, which is still allowed", exposure->id,
                       session->description);
-    if (exposure->widened && exposure->kind != EXPOSURE_UNCONFIRMED && !may_widen(exposure->scope))
+    /* When many instances end at once, their exposures get windows, which exclude the same grants as lists. */
+    const bool is_in_fleet = feature_is_enabled(WITH_TRANSIENT_POINTS) && exposure->after_revision != 0;
+    if (exposure->widened && exposure->kind != EXPOSURE_UNCONFIRMED && !is_in_fleet && !may_widen(exposure->scope))
         oracle_report(PRECISION, "exposure %" PRIu64 " is widened without need", exposure->id);
     if (exposure->kind == EXPOSURE_ABSENT && exposure->widened && exposure->after_revision == 0 &&
         !exposure->grants_dropped)
