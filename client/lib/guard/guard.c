@@ -890,7 +890,9 @@ void lapse_guard_close(struct lapse_guard *guard)
     const struct session_time now = guard_session_time(guard);
     const struct session_end end = {.reason = "STALE", .detail = ""};
     guard_sessions_end_matching(&guard->sessions, is_abandoned, NULL, &end, &now);
-    guard_sessions_list_grants(&guard->sessions);
+    /* A point that misses uses cannot name all grants. For example, one database role serves all grants of a user. */
+    if (!guard->settings.incomplete_usage)
+        guard_sessions_list_grants(&guard->sessions);
     guard->is_flushing = true;
     pthread_mutex_unlock(&guard->lock);
     guard_batches_send_last(guard);

@@ -26,7 +26,7 @@ from postgres import TRUST, Postgres, Standby, major_version, private_directory,
 from provisioner import GrantDelay, Provisioner
 
 CONFLICT, ABSENT = 5, 7  # Exit codes of `lapse revoke`.
-ENFORCED, NOT_ENDED, FAILED = 1, 2, 3  # Outcomes of a barrier.
+ENFORCED, FAILED = 1, 3  # Outcomes of a barrier.
 ACCOUNTS = """
 CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write;
 CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN; GRANT CONNECT ON DATABASE orders TO app;
@@ -51,17 +51,9 @@ def wait_scanned(cluster, resource):
 
 def exceed_exposure_grants(cluster, resource):
     """Activates LIMIT_EXPOSURE_GRANTS grants that give no role. If the provisioner then becomes absent, its exposure
-    cannot list all grants and is widened."""
+    cannot list all grants and covers its whole scope."""
     for _ in range(128):
         cluster.request_active(resource=resource, subject=principal("dev2"), actions=["connect"])
-
-
-def crash_and_revoke(cluster, provisioner, grant):
-    """Kills the provisioner, so that it cannot name the grants of its roles. Then revokes the grant, and waits until
-    the provisioner's lease has expired."""
-    provisioner.stop(signal.SIGKILL)
-    cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed")
-    eventually("the provisioner is absent", lambda: outcome(cluster, grant) == NOT_ENDED)
 
 
 def starts_own_provisioner(test):
@@ -397,13 +389,14 @@ role.write = orders_write
 
     @starts_own_provisioner
     def test_G5_a_scan_terminates_the_connections_of_a_role_that_was_revoked_by_hand(self):
-        self.provisioner = self.start_provisioner("manual", lease_ms=10000).wait_settled()
+        self.provisioner = self.start_provisioner("manual").wait_settled()
         grant, refused = self.grant(), self.cluster.request_active(
             resource=self.resource, actions=["read"], subject="user:app"
         )
         with self.server.session("dev1", "orders") as session, self.server.session("app", "orders") as application:
             session.ask("SET ROLE orders_read")
-            crash_and_revoke(self.cluster, self.provisioner, grant)
+            self.provisioner.stop()
+            self.revoke(grant, code=ABSENT)
             self.revoke(refused, code=ABSENT)
             self.server.sql("SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
             self.provisioner.start()
@@ -414,12 +407,13 @@ role.write = orders_write
 
     @starts_own_provisioner
     def test_G5_a_scan_for_a_widened_exposure_terminates_the_connections_of_an_unlisted_role(self):
-        self.provisioner = self.start_provisioner("widened", lease_ms=10000).wait_settled()
+        self.provisioner = self.start_provisioner("widened").wait_settled()
         exceed_exposure_grants(self.cluster, self.resource)
         grant = self.grant()
         with self.server.session("dev1", "orders") as session, self.server.session("app", "orders") as application:
             session.ask("SET ROLE orders_read")
-            crash_and_revoke(self.cluster, self.provisioner, grant)
+            self.provisioner.stop()
+            self.revoke(grant, code=ABSENT)
             self.assertIn(
                 "no user has a session or role", exposures(self.cluster, self.resource), "the exposure is widened"
             )

@@ -16,16 +16,7 @@ import documents
 from harness import LONG_LEASES, Cluster, eventually, free_ports
 from mariadb import Mariadb, is_installed
 from provisioner import GrantDelay, Provisioner
-from test_provisioner import (
-    ABSENT,
-    CONFLICT,
-    FAILED,
-    crash_and_revoke,
-    exceed_exposure_grants,
-    outcome,
-    wait_enforced,
-    wait_scanned,
-)
+from test_provisioner import ABSENT, CONFLICT, FAILED, exceed_exposure_grants, outcome, wait_enforced, wait_scanned
 
 MARIADB = """
 CREATE ROLE orders_read; CREATE ROLE orders_write; CREATE USER dev1 ACCOUNT LOCK; CREATE USER dev1@'10.%' ACCOUNT LOCK;
@@ -104,7 +95,7 @@ class OnMariadb(unittest.TestCase):
     def setUp(self):
         self.start_provisioner()
 
-    def start_provisioner(self, more="", options=None, **settings):
+    def start_provisioner(self, more="", options=None):
         name = self._testMethodName[-30:].strip("_") + "2" * bool(more or options)
         # Each test has its own resource, so that no revocation waits for a provisioner that another test has killed.
         self.resource = f"db/prod/{name}"
@@ -115,7 +106,6 @@ class OnMariadb(unittest.TestCase):
                 f"[database orders]\nkind = mariadb\nresource = {self.resource}\n"
                 f"server = {options or self.reach(self.server, 'orders')}\nrole.read = orders_read\n"
                 f"role.write = orders_write\nlogin = yes\n{more}",
-                **settings,
             )
             .start()
             .wait_settled()
@@ -263,11 +253,12 @@ class MariadbWithPerformanceSchema(OnMariadb):
 
     def test_G5_a_scan_verifies_a_role_that_the_server_does_not_list(self):
         self.provisioner.stop()
-        self.start_provisioner("account.dev1 = user:dev1\n", lease_ms=10000)
+        self.start_provisioner("account.dev1 = user:dev1\n")
         exceed_exposure_grants(self.cluster, self.resource)
         grant = self.grant()
         theirs = self.begin("dev1", READ + "; SELECT SLEEP(605)", "SLEEP(605)")
-        crash_and_revoke(self.cluster, self.provisioner, grant)
+        self.provisioner.stop()
+        self.revoke(grant, ABSENT)
         self.addCleanup(self.server.sql, "DROP ROLE IF EXISTS team")
         self.server.sql(
             "CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1; REVOKE orders_read FROM dev1, dev1@'10.%'"
