@@ -10,12 +10,11 @@ from harness import eventually
 from proxies import Process
 
 
-class GrantDelay:
-    """A TCP relay to a database server's socket. It holds the first GRANT and keeps that connection open at the server,
-    like a network that retransmits a packet after the sender has given up."""
+class Relay:
+    """A TCP relay to a Unix socket's path, or to a (host, port). It counts the connections."""
 
-    def __init__(self, server_socket):
-        self.server_socket, self.held = str(server_socket), None
+    def __init__(self, target):
+        self.target, self.connections = target, 0
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -23,8 +22,10 @@ class GrantDelay:
     def _accept(self):
         with contextlib.suppress(OSError):
             while True:
-                client, server = self.listener.accept()[0], socket.socket(socket.AF_UNIX)
-                server.connect(self.server_socket)
+                client = self.listener.accept()[0]
+                self.connections += 1
+                server = socket.socket(socket.AF_UNIX if isinstance(self.target, str) else socket.AF_INET)
+                server.connect(self.target)
                 responses = threading.Thread(target=self._forward_responses, args=(server, client), daemon=True)
                 responses.start()
                 threading.Thread(target=self._forward_requests, args=(client, server, responses), daemon=True).start()
@@ -39,12 +40,37 @@ class GrantDelay:
     def _forward_requests(self, client, server, responses):
         with contextlib.suppress(OSError):
             while data := client.recv(65536):
-                if self.held is None and b"GRANT " in data and b"SELECT" not in data:
-                    self.held = server, data, responses
+                if self._hold(server, data, responses):
                     return
                 server.sendall(data)
         with contextlib.suppress(OSError):
             server.shutdown(socket.SHUT_WR)
+
+    def _hold(self, server, data, responses):
+        """Returns whether the relay stops forwarding this connection's requests."""
+        return False
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+
+class GrantDelay(Relay):
+    """A relay to a database server's socket. It holds the first GRANT and keeps that connection open at the server,
+    like a network that retransmits a packet after the sender has given up."""
+
+    def __init__(self, server_socket):
+        self.held = None
+        super().__init__(str(server_socket))
+
+    def _hold(self, server, data, responses):
+        if self.held is not None or b"GRANT " not in data or b"SELECT" in data:
+            return False
+        self.held = server, data, responses
+        return True
 
     def deliver(self):
         """Sends the held GRANT, and returns when the server has closed that connection."""
@@ -53,13 +79,6 @@ class GrantDelay:
             server.sendall(data)
             server.shutdown(socket.SHUT_WR)
         responses.join()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
 
 
 class Provisioner(Process):

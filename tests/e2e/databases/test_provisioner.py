@@ -23,7 +23,7 @@ import psycopg2.extras
 import documents
 from harness import LONG_LEASES, Cluster, eventually, principal
 from postgres import TRUST, Postgres, Standby, major_version, private_directory, programs, unprivileged
-from provisioner import GrantDelay, Provisioner
+from provisioner import GrantDelay, Provisioner, Relay
 
 CONFLICT, ABSENT = 5, 7  # Exit codes of `lapse revoke`.
 ENFORCED, FAILED = 1, 3  # Outcomes of a barrier.
@@ -653,6 +653,32 @@ role.write = orders_write
             self.revoke(grant, until="committed")
             wait_enforced(self.cluster, grant)
             self.assertEqual((standby.backends("dev1"), bystander.ask("SELECT 1")), ([], "1"))
+
+    @starts_own_provisioner
+    def test_a_delayed_scan_of_many_roles_needs_few_connections_and_keeps_the_precise_exposure(self):
+        standby, accounts = self.start_with_standby("many"), [f"staff{i}" for i in range(200)]
+        exceed_exposure_grants(self.cluster, self.resource)
+        grant = self.grant()
+        self.provisioner.stop()
+        self.revoke(grant, code=ABSENT)
+        self.server.sql(
+            "".join(f"CREATE ROLE {account};" for account in accounts)
+            + f"SET ROLE lapse_provisioner; GRANT orders_read TO {', '.join(accounts)}"
+        )
+        standby.sql("SELECT pg_wal_replay_pause()")
+        eventually("the replay is paused", lambda: standby.sql("SELECT pg_get_wal_replay_pause_state()") == "paused")
+        endpoint, path = self.cluster.nodes[0].endpoint, self.provisioner.path
+        host, port = endpoint.rsplit(":", 1)
+        relay = self.enterContext(Relay((host, int(port))))
+        path.write_text(path.read_text().replace(endpoint, f"127.0.0.1:{relay.port}"))
+        self.provisioner.start()
+        eventually("each removal is late", lambda: self.provisioner.log().count("timed out revoking") > len(accounts))
+        self.assertIn(relay.connections, range(1, len(accounts) // 2))
+        self.assertEqual(re.findall("ABSENT|SESSION|TRUNCATED", exposures(self.cluster, self.resource)), ["ABSENT"])
+        self.assertNotEqual(outcome(self.cluster, grant), ENFORCED)
+        standby.sql("SELECT pg_wal_replay_resume()")
+        wait_enforced(self.cluster, grant)
+        self.assertEqual(standby.sql("SELECT count(*) FROM pg_auth_members WHERE member::regrole::text ~ 'staff'"), "0")
 
     @starts_own_provisioner
     def test_restarts_and_a_switchover_need_no_attestation(self):

@@ -16,6 +16,9 @@
 #define RECONCILE_MS 60000
 #define RETRY_MS 1000
 #define USE_POLL_MS 5000 /* Interval between polls of the server's connections. */
+#define SLICE_MS 200     /* See database_must_yield. */
+/* The number of unverified accesses that fit into one report of the guard, with typical names and reasons. */
+#define REPORTED_MAX 32u
 
 /* --- Notifications from other threads ----------------------------------------------------------------------------- */
 
@@ -32,6 +35,14 @@ static void wake_thread(struct database *database, struct notice *notice)
 void database_notify(struct database *database)
 {
     wake_thread(database, NULL);
+}
+
+bool database_must_yield(struct database *database, int64_t since_us, bool to_grants)
+{
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    const bool is_awaited = database->stops || (to_grants ? database->needs_round : !STAILQ_EMPTY(&database->notices));
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+    return is_awaited && clock_boot_us() - since_us >= SLICE_MS * 1000;
 }
 
 void database_scan(struct database *database)
@@ -233,7 +244,10 @@ static bool give_all_roles(struct database *database)
     struct access *access;
     struct lapse_error error;
     bool is_fenced = false;
+    const int64_t began_us = clock_boot_us();
     TAILQ_FOREACH (access, &database->accesses, entry) {
+        if (is_fenced && needs_role(access) && database_must_yield(database, began_us, false))
+            return false;
         if (!is_fenced && needs_role(access)) {
             /* An earlier connection that is still open delays only the evidence for terminations. */
             if (fence_primary(database, &error).code == LAPSE_UNAVAILABLE) {
@@ -397,25 +411,52 @@ void access_adopt(struct access *access)
 {
     struct database *database = access->database;
     struct lapse_guard_status status;
-    struct lapse_error error;
     char subject[LIMIT_SUBJECT + 1], grant[GRANT_ID_TEXT_SIZE];
+    bool has_absence;
     lapse_guard_get_status(database->options.guard, &status);
     if (status.state != LAPSE_GUARD_DECIDING)
         return;
     memcpy(subject, access->at.subject, sizeof subject);
     memcpy(grant, access->at.grant, sizeof grant);
-    if (subject[0] == '\0') { /* The access is known only from the server's listing. */
-        const bool is_found =
-            provisioner_subject_of(database->config, access->at.account, subject) &&
-            lapse_is_ok(origin_find_exposed_grant(&database->origin, database->config, subject, grant, &error));
-        origin_close(&database->origin);
-        if (!is_found)
-            return;
-    }
+    /* An access without a subject is known only from the server's listing. */
+    if (subject[0] == '\0' &&
+        !(provisioner_subject_of(database->config, access->at.account, subject) &&
+          origin_find_exposed_grant(&database->origin, database->config, subject, grant, &has_absence)))
+        return;
     if (grant[0] != '\0')
         adopt_under(access, subject, grant);
     if (access->session == NULL)
         adopt_under(access, subject, ORIGIN_UNKNOWN_GRANT);
+}
+
+static bool is_scan_pending(struct database *database)
+{
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    const bool is_pending = database->wants_scan || database->scan != SCAN_IDLE;
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+    return is_pending;
+}
+
+static bool has_too_many_to_report(const struct database *database)
+{
+    const struct access *access;
+    uint32_t n = 0;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (is_terminating(access) && ++n > REPORTED_MAX)
+            return true;
+    return false;
+}
+
+bool access_is_left_to_scan(struct access *access)
+{
+    struct database *database = access->database;
+    struct lapse_guard_status status;
+    char subject[LIMIT_SUBJECT + 1], grant[GRANT_ID_TEXT_SIZE];
+    bool has_absence;
+    lapse_guard_get_status(database->options.guard, &status);
+    return status.state == LAPSE_GUARD_DECIDING && is_scan_pending(database) && has_too_many_to_report(database) &&
+           provisioner_subject_of(database->config, access->at.account, subject) &&
+           origin_find_exposed_grant(&database->origin, database->config, subject, grant, &has_absence) && has_absence;
 }
 
 /* Keeps a role that was given outside Lapse, because an application may need it. */

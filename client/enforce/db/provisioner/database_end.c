@@ -95,19 +95,20 @@ static bool is_due_on(const struct access *access, uint32_t server, enum phase p
            (server == primary || access->moments[primary] != 0);
 }
 
-/* Terminates the account's connections on a follower that has not replayed the REVOKE in time, because they still have
+/* Terminates the accounts' connections on a follower that has not replayed the REVOKE in time, because they still have
  * the role and may be blocking the replay. This is no evidence, and is repeated until the replay. It is therefore
  * omitted if another grant allows the account to connect. Returns false if the server is unresponsive. */
-static bool disconnect_before_replay(struct database *database, uint32_t server, const struct access *access)
+static bool disconnect_before_replay(struct database *database, uint32_t server, const struct server_end *ends,
+                                     uint32_t n)
 {
     struct servers *servers = &database->servers;
-    const struct server_end end = {&access->at, SERVER_KEEPS_ROLE};
     struct lapse_error error;
     int64_t moment;
-    if (access->phase != LATE || what_account_keeps(database, access) != SERVER_KEEPS_NOTHING)
-        return true;
-    const lapse_result result = servers->kind->end(servers->all[server].server, false, &end, 1, &moment, &error);
+    const lapse_result result = servers->kind->end(servers->all[server].server, false, ends, n, &moment, &error);
     servers_note(servers, server, result, &error);
+    for (uint32_t i = 0; result.code == LAPSE_FAILED_PRECONDITION && n > 1 && i < n; i++)
+        if (!disconnect_before_replay(database, server, &ends[i], 1))
+            return false;
     return result.code != LAPSE_UNAVAILABLE;
 }
 
@@ -116,10 +117,11 @@ static bool terminate_on_server(struct database *database, uint32_t server, enum
 {
     struct servers *servers = &database->servers;
     struct access *access, *batch[SERVER_ENDS_MAX];
+    struct server_end unreplayed[SERVER_ENDS_MAX];
     const char *position = NULL; /* The position for which `replayed` is the result. */
     struct lapse_error error;
     lapse_result replayed = lapse_ok();
-    uint32_t n = 0;
+    uint32_t n = 0, n_unreplayed = 0;
     bool is_responsive = true;
     for (access = TAILQ_FIRST(&database->accesses); access != NULL && is_responsive;
          access = TAILQ_NEXT(access, entry)) {
@@ -135,7 +137,12 @@ static bool terminate_on_server(struct database *database, uint32_t server, enum
         }
         if (!lapse_is_ok(replayed)) {
             access->error = error;
-            is_responsive = disconnect_before_replay(database, server, access);
+            if (phase == LATE && what_account_keeps(database, access) == SERVER_KEEPS_NOTHING)
+                unreplayed[n_unreplayed++] = (struct server_end){&access->at, SERVER_KEEPS_ROLE};
+            if (n_unreplayed == servers->kind->ends_max) {
+                is_responsive = disconnect_before_replay(database, server, unreplayed, n_unreplayed);
+                n_unreplayed = 0;
+            }
             continue;
         }
         if (!access->is_followed) {
@@ -152,7 +159,8 @@ static bool terminate_on_server(struct database *database, uint32_t server, enum
             n = 0;
         }
     }
-    return is_responsive && (n == 0 || terminate_batch(database, server, batch, n));
+    return is_responsive && (n == 0 || terminate_batch(database, server, batch, n)) &&
+           (n_unreplayed == 0 || disconnect_before_replay(database, server, unreplayed, n_unreplayed));
 }
 
 /* Identifies the follower first, because it may have been promoted. Returns false if it is unresponsive. */
@@ -268,6 +276,12 @@ static void report_failure(struct access *access, const char *reason)
         lapse_guard_session_failed(access->session, reason);
 }
 
+static void report_late(struct access *access)
+{
+    if (access->session != NULL || !access_is_left_to_scan(access))
+        report_failure(access, access->error.message);
+}
+
 void access_report_usable(struct access *access, const char *found)
 {
     report_failure(access, found);
@@ -309,12 +323,29 @@ bool database_poll_retained(struct database *database)
     return is_empty;
 }
 
+/* The state of one pass over the terminating accesses. */
+struct pass {
+    int64_t began_us;
+    bool is_clean;    /* All servers have responded, and the connections have been counted. */
+    bool is_yielding; /* The pass has used its time slice, and other work is waiting. */
+};
+
 /* Concludes an access that has no connection left. Returns false if a server failed or has restarted. */
-static bool finish_access(struct access *access)
+static bool finish_access(struct access *access, struct pass *pass)
 {
     char found[REMAINING_ACCESS_SIZE];
-    if (!access_find_remaining(access, access->clean_us, found) || access_discard_stale_evidence(access))
+    if (access_discard_stale_evidence(access))
         return false;
+    if (!access_find_remaining(access, access->clean_us, found)) {
+        const struct lapse_error error = access->error;
+        pass->is_clean = error.code != LAPSE_UNAVAILABLE; /* The remaining checks would time out too. */
+        if (!pass->is_clean)
+            record_server_error(access->database, &error);
+        return false;
+    }
+    if (access_discard_stale_evidence(access))
+        return false;
+    pass->is_yielding = database_must_yield(access->database, pass->began_us, true);
     if (found[0] != '\0') {
         log_access(LOG_ERROR, "the role was removed, but the access is still usable", access, found);
         retain_access(access, found);
@@ -330,33 +361,38 @@ static bool finish_access(struct access *access)
     return true;
 }
 
-/* Returns true if the access is concluded or has just been reported as failed. It is concluded in the pass after the
- * one that found no connection, so that a whole batch shares one search for remaining access. */
-static bool is_concluded(struct access *access, bool is_clean)
+/* Returns true if the access is concluded or has just become LATE. It is concluded in the pass after the one that found
+ * no connection, so that a whole batch shares one search for remaining access. The time slice does not apply to an
+ * access for which a confirmation is waiting. */
+static bool is_concluded(struct access *access, struct pass *pass)
 {
     int64_t now_us = clock_boot_us(), end_us = (int64_t)access->database->options.end_ms * 1000;
-    if (is_clean && access->n_connections > access->n_unknown)
+    if (pass->is_clean && access->n_connections > access->n_unknown)
         (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE, "%u connection%s of %s could not be terminated",
                          access->n_connections - access->n_unknown,
                          access->n_connections - access->n_unknown == 1 ? "" : "s", access->at.account);
     bool is_sent = true; /* Every server has received the termination. */
     for (uint32_t i = 0; i < access->database->servers.n; i++)
         is_sent = is_sent && access->moments[i] != 0;
-    if (is_clean && is_sent && access->n_connections == 0) {
-        if (access->clean_us == 0)
-            access->clean_us = now_us;
-        else if (finish_access(access))
-            return true;
-    } else {
+    if (!pass->is_clean || !is_sent || access->n_connections > 0) {
         access->clean_us = 0;
+    } else if (access->clean_us == 0) {
+        access->clean_us = now_us;
+        return false;
+    } else if (pass->is_yielding && (access->phase == LATE || access->session == NULL)) {
+        const bool was_ending = access->phase == ENDING;
+        access->phase = LATE;
+        return was_ending;
+    } else if (finish_access(access, pass)) {
+        return true;
     }
     if (access->phase == LATE && access->error.message[0] != '\0')
-        report_failure(access, access->error.message);
+        report_late(access);
     if (access->phase != ENDING || now_us - access->ending_us < end_us)
         return false;
     log_access(LOG_ERROR, "timed out revoking a role and terminating its connections; retrying", access,
                access->error.message);
-    report_failure(access, access->error.message);
+    report_late(access);
     access->phase = LATE;
     return true;
 }
@@ -389,11 +425,13 @@ bool database_drive_terminations(struct database *database, enum phase phase)
             is_responsive = terminate_on_follower(database, i, phase) && is_responsive;
     TAILQ_FOREACH (access, &database->accesses, entry)
         n += access->phase == phase;
-    bool is_clean = is_responsive && n > 0 && count_connections(database);
+    struct pass pass = {.is_clean = is_responsive && n > 0 && count_connections(database)};
+    pass.began_us = clock_boot_us();
     for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
         next = TAILQ_NEXT(access, entry);
-        n -= access->phase == phase && is_concluded(access, is_clean);
+        n -= access->phase == phase && is_concluded(access, &pass);
     }
+    origin_close(&database->origin);
     return n == 0;
 }
 

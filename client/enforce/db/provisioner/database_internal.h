@@ -90,8 +90,16 @@ struct database {
 /* Begins an access if the guard allows it. */
 void access_begin_if_allowed(struct database *database, const char *subject, const struct database_role *role);
 /* Gives a guard session to an access that was found at the server and could not be terminated. Its exposure then
- * outlives this process, even if the server no longer lists the role. After a failure, `session` stays NULL. */
+ * outlives this process, even if the server no longer lists the role. After a failure, `session` stays NULL. The
+ * adoptions until the next origin_close share one query of the cluster. */
 void access_adopt(struct access *access);
+/* Returns true if an access without a session should not be adopted yet. The guard would truncate a report of very many
+ * sessions, and a TRUNCATED exposure matches every command in the point's scope. The ABSENT exposure of the earlier
+ * process is more precise. It stays open, because the scan cannot complete while such an access has no session. */
+bool access_is_left_to_scan(struct access *access);
+/* Returns true if work that began at `since_us` has used its time slice, and a notice from the guard or a request to
+ * stop is waiting. With `to_grants`, any notification counts, such as a new grant. The next round follows at once. */
+bool database_must_yield(struct database *database, int64_t since_us, bool to_grants);
 /* Closes the access's guard session, and then processes the guard's pending notices. */
 void access_release(struct access *access, const struct lapse_guard_session_result *end);
 void access_forget(struct access *access);

@@ -92,11 +92,12 @@ static bool find_use(struct access *access, int64_t since_us, char found[REMAINI
     return true;
 }
 
-static bool is_given_again(const struct access *unlisted)
+/* Returns true if an active grant allows the same role, and the provisioner has (`is_ours`) or has not yet given it. */
+static bool has_open_access(const struct access *unlisted, bool is_ours)
 {
     const struct access *access;
     TAILQ_FOREACH (access, &unlisted->database->accesses, entry)
-        if (access->phase == OPEN && access->at.is_ours && server_access_is_same(&access->at, &unlisted->at))
+        if (access->phase == OPEN && access->at.is_ours == is_ours && server_access_is_same(&access->at, &unlisted->at))
             return true;
     return false;
 }
@@ -118,7 +119,9 @@ static bool step_access(struct access *access, int64_t since_us)
 {
     const struct servers *servers = &access->database->servers;
     char found[REMAINING_ACCESS_SIZE] = "";
-    if (!is_given_again(access)) {
+    if (!has_open_access(access, true)) {
+        if (has_open_access(access, false)) /* A later round gives the role or refuses it. */
+            return true;
         access->at.is_known = database_has_role(access->database, access->at.account, NULL);
         const lapse_result admitted = servers->kind->admit(servers_primary(servers), &access->at, &access->error);
         if (lapse_is_ok(admitted)) {

@@ -241,37 +241,61 @@ lapse_result origin_find_incomplete_exposure(struct origin *origin, const struct
     return result;
 }
 
-struct grant_search {
-    const char *subject;
-    char grant[GRANT_ID_TEXT_SIZE];
-    bool is_ambiguous;
+struct origin_exposed {
+    SLIST_ENTRY(origin_exposed) entry;
+    char subject[LIMIT_SUBJECT + 1]; /* "" if the exposure may concern any subject. */
+    char grant[GRANT_ID_TEXT_SIZE];  /* ORIGIN_UNKNOWN_GRANT if the exposure is widened. */
+    bool is_absence;
 };
 
-static void visit_exposed_grants(void *arg, const struct lapse_exposure *exposure)
+static void add_exposed(struct origin *origin, const struct lapse_exposure *exposure, const char *subject,
+                        const char *grant)
 {
-    struct grant_search *search = arg;
-    const char *subject = exposure->session.subject;
-    search->is_ambiguous |= exposure->widened && (*subject == '\0' || strcmp(subject, search->subject) == 0);
-    for (size_t i = 0; i < exposure->n_grants; i++) {
-        const struct lapse_exposed_grant *exposed = &exposure->grants[i];
-        if (strcmp(exposed->subject, search->subject) != 0)
-            continue;
-        search->is_ambiguous |= search->grant[0] != '\0' && strcmp(search->grant, exposed->grant_id) != 0;
-        (void)snprintf(search->grant, sizeof search->grant, "%s", exposed->grant_id);
-    }
+    struct origin_exposed *exposed = mem_calloc(1, sizeof *exposed);
+    (void)snprintf(exposed->subject, sizeof exposed->subject, "%s", subject);
+    (void)snprintf(exposed->grant, sizeof exposed->grant, "%s", grant);
+    exposed->is_absence = exposure->kind == LAPSE_EXPOSURE_ABSENT;
+    SLIST_INSERT_HEAD(&origin->exposed, exposed, entry);
 }
 
-lapse_result origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database,
-                                       const char *subject, char grant[GRANT_ID_TEXT_SIZE], struct lapse_error *error)
+static void add_exposed_grants(void *origin, const struct lapse_exposure *exposure)
 {
-    struct grant_search search = {.subject = subject};
-    lapse_result result = list_exposures(origin, database, visit_exposed_grants, &search, error);
-    strcpy(grant, search.is_ambiguous || search.grant[0] == '\0' ? ORIGIN_UNKNOWN_GRANT : search.grant);
-    return result;
+    if (exposure->widened)
+        add_exposed(origin, exposure, exposure->session.subject, ORIGIN_UNKNOWN_GRANT);
+    for (size_t i = 0; i < exposure->n_grants; i++)
+        if (*exposure->grants[i].subject != '\0')
+            add_exposed(origin, exposure, exposure->grants[i].subject, exposure->grants[i].grant_id);
+}
+
+bool origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database, const char *subject,
+                               char grant[GRANT_ID_TEXT_SIZE], bool *has_absence)
+{
+    struct lapse_error ignored;
+    const struct origin_exposed *exposed;
+    const char *found = NULL;
+    if (origin->listing == ORIGIN_NOT_LISTED)
+        origin->listing = lapse_is_ok(list_exposures(origin, database, add_exposed_grants, origin, &ignored))
+                              ? ORIGIN_LISTED
+                              : ORIGIN_LISTING_FAILED;
+    *has_absence = false;
+    SLIST_FOREACH (exposed, &origin->exposed, entry) {
+        if (exposed->subject[0] != '\0' && strcmp(exposed->subject, subject) != 0)
+            continue;
+        found = found == NULL || strcmp(found, exposed->grant) == 0 ? exposed->grant : ORIGIN_UNKNOWN_GRANT;
+        *has_absence |= exposed->is_absence;
+    }
+    strcpy(grant, found == NULL ? ORIGIN_UNKNOWN_GRANT : found);
+    return origin->listing == ORIGIN_LISTED;
 }
 
 void origin_close(struct origin *origin)
 {
+    struct origin_exposed *exposed;
+    while ((exposed = SLIST_FIRST(&origin->exposed)) != NULL) {
+        SLIST_REMOVE_HEAD(&origin->exposed, entry);
+        free(exposed);
+    }
+    origin->listing = ORIGIN_NOT_LISTED;
     lapse_client_free(origin->client);
     origin->client = NULL;
 }

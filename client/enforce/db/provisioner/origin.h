@@ -4,6 +4,8 @@
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_ORIGIN_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_ORIGIN_H
 
+#include <sys/queue.h>
+
 #include "client/enforce/db/provisioner/server.h"
 #include "proto/grant/grant.h"
 
@@ -16,6 +18,9 @@ struct origin {
     const struct point_config *point;
     bool only_active;            /* Consider only active grants. */
     struct lapse_client *client; /* NULL if not connected. */
+    /* The grants that the database's exposures name, as origin_find_exposed_grant has listed them. */
+    SLIST_HEAD(, origin_exposed) exposed;
+    enum { ORIGIN_NOT_LISTED, ORIGIN_LISTED, ORIGIN_LISTING_FAILED } listing;
 };
 
 /* Sets `*is_a_grant` if a grant has allowed the role. Blocks for at most a few seconds, and fails if the cluster does
@@ -35,15 +40,17 @@ lapse_result origin_list_unverified(struct origin *origin, const struct provisio
 lapse_result origin_find_incomplete_exposure(struct origin *origin, const struct provisioner_database *database,
                                              uint64_t *id, struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds the only grant of `subject` that this database's exposures name. Writes ORIGIN_UNKNOWN_GRANT if there is none,
- * or there may be several. Blocks and fails like origin_is_a_grant. */
-lapse_result origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database,
-                                       const char *subject, char grant[GRANT_ID_TEXT_SIZE],
-                                       struct lapse_error *error) LAPSE_MUST_USE;
+ * or there may be several. Sets `*has_absence` if an ABSENT exposure names the subject or is widened. Returns false if
+ * the cluster did not respond. Only the first call after origin_close queries the cluster, and blocks like
+ * origin_is_a_grant. Later calls use its result, also if it failed. */
+bool origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database, const char *subject,
+                               char grant[GRANT_ID_TEXT_SIZE], bool *has_absence) LAPSE_MUST_USE;
 /* Writes the description of the guard session for `access`, from which origin_list_unverified reads the role and the
  * account. `is_unlisted`: the role may never have been given. Returns false if the names do not fit. */
 bool origin_describe(const struct server_access *access, bool is_unlisted,
                      char description[LIMIT_SESSION_DESCRIPTION + 1]);
-/* Closes the connection. The next query reconnects with the certificate that is current then. */
+/* Closes the connection and discards the listed exposures. The next query reconnects with the certificate that is
+ * current then. */
 void origin_close(struct origin *origin);
 
 #endif

@@ -463,24 +463,49 @@ static lapse_result write_revoke(const struct server *server, const struct quote
     return result;
 }
 
+/* Appends to an array literal such as {"dev1","orders_read"}. */
+static void append_name(struct buf *array, const char *name)
+{
+    bool is_first = array->len == 0;
+    CHECK(lapse_is_ok(buf_printf(array, "%s\"", is_first ? "{" : ",")));
+    for (; *name != '\0'; name++)
+        CHECK(lapse_is_ok(buf_printf(array, "%s%c", *name == '"' || *name == '\\' ? "\\" : "", *name)));
+    CHECK(lapse_is_ok(buf_printf(array, "\"")));
+}
+
+static const char *end_array(struct buf *array)
+{
+    CHECK(lapse_is_ok(buf_append(array, array->len == 0 ? "{}" : "}", array->len == 0 ? 3 : 2)));
+    return (const char *)array->data;
+}
+
 /* Checks that the accounts lack the roles on a standby. Its log position does not show that if it follows another
  * primary. */
 static lapse_result check_has_arrived(struct server *server, const struct server_end *ends, uint32_t n,
                                       struct lapse_error *error)
 {
-    static const char sql[] = "SELECT FROM pg_auth_members m JOIN pg_roles a ON a.oid = m.member JOIN pg_roles r ON "
-                              "r.oid = m.roleid WHERE a.rolname = $1 AND r.rolname = $2";
+    static const char sql[] =
+        "SELECT a.rolname, r.rolname FROM pg_auth_members m JOIN pg_roles a ON a.oid = m.member JOIN pg_roles r ON "
+        "r.oid = m.roleid WHERE (a.rolname, r.rolname) IN (SELECT * FROM unnest($1::name[], $2::name[]))";
+    struct buf accounts, roles;
+    PGresult *rows = NULL;
     lapse_result result = lapse_ok();
-    for (uint32_t i = 0; i < n && lapse_is_ok(result); i++) {
-        PGresult *rows = NULL;
+    buf_init(&accounts, STATEMENTS_MAX);
+    buf_init(&roles, STATEMENTS_MAX);
+    for (uint32_t i = 0; i < n; i++) {
         if (ends[i].keeps == SERVER_KEEPS_ROLE)
             continue;
-        result = run_query(server, sql, ends[i].access->account, ends[i].access->role, &rows, error);
-        if (lapse_is_ok(result) && PQntuples(rows) > 0)
-            result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s on a standby",
-                                ends[i].access->account, ends[i].access->role);
-        PQclear(rows);
+        append_name(&accounts, ends[i].access->account);
+        append_name(&roles, ends[i].access->role);
     }
+    if (accounts.len > 0)
+        result = run_query(server, sql, end_array(&accounts), end_array(&roles), &rows, error);
+    if (PQntuples(rows) > 0)
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s on a standby",
+                            PQgetvalue(rows, 0, 0), PQgetvalue(rows, 0, 1));
+    PQclear(rows);
+    buf_free(&accounts);
+    buf_free(&roles);
     return result;
 }
 
@@ -563,22 +588,6 @@ static lapse_result terminate_accesses(struct server *server, bool is_primary, c
     if (lapse_is_ok(result) && !lapse_is_ok(fenced))
         result = lapse_fail(error, fenced.code, "%s", unfenced.message);
     return lapse_is_ok(result) ? poll_starting(server, moment, error) : result;
-}
-
-/* Appends to an array literal such as {"dev1","orders_read"}. */
-static void append_name(struct buf *array, const char *name)
-{
-    bool is_first = array->len == 0;
-    CHECK(lapse_is_ok(buf_printf(array, "%s\"", is_first ? "{" : ",")));
-    for (; *name != '\0'; name++)
-        CHECK(lapse_is_ok(buf_printf(array, "%s%c", *name == '"' || *name == '\\' ? "\\" : "", *name)));
-    CHECK(lapse_is_ok(buf_printf(array, "\"")));
-}
-
-static const char *end_array(struct buf *array)
-{
-    CHECK(lapse_is_ok(buf_append(array, array->len == 0 ? "{}" : "}", array->len == 0 ? 3 : 2)));
-    return (const char *)array->data;
 }
 
 #define BACKEND_ID "concat(pid, ' ', backend_start)" /* Unlike a PID, it is never reused. */
