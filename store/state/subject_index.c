@@ -8,10 +8,11 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "proto/grant/patterns.h"
+#include "proto/grant/prospect.h"
 #include "store/memory/pair.h"
 #include "store/state/limits.h"
 
-/* The criteria below this number have a time as their key. The keys of the others are 0 or 1. */
+/* The criteria below this number have a time or a revision as their key. The keys of the others are 0 or 1. */
 #define TIME_CRITERIA SUBJECT_LIVE
 
 struct summary {
@@ -59,15 +60,28 @@ static uint64_t compute_due_ms(const struct store *store, uint32_t slot)
     return (uint64_t)pending_until_ms(&terms, (int64_t)u48_get(record->requested_ms));
 }
 
-static bool is_reviewed(const struct store *store, const struct record *record)
+static bool is_denied(const struct store *store, const struct record *record)
 {
     struct slice by, reason;
-    if (record->n_approvals > 0 && u48_get(record->approved_revision) > 0)
-        return true;
     if (record->state != GRANT_DENIED && record->state != GRANT_REVOKED)
         return false;
     pair_split(store_string(store, record->ending), &by, &reason);
     return by.len > 0 && !slice_equal(by, store_string(store, record->subject));
+}
+
+/* Returns the revision of the grant's denial or else of its approval by an approver, or 0 if there is neither. */
+static uint64_t get_review_revision(const struct store *store, const struct record *record)
+{
+    if (is_denied(store, record))
+        return u48_get(record->revision);
+    return record->n_approvals > 0 ? u48_get(record->approved_revision) : 0;
+}
+
+static bool is_task_or_tool(const struct store *store, uint32_t slot)
+{
+    struct grant grant;
+    slot_read(store, slot, &grant);
+    return !grant_id_is_zero(grant.task_id) || resource_overlaps(slice_str(PRESENTER_RESOURCES), grant.resource);
 }
 
 static uint64_t compute_key(const struct store *store, uint32_t slot, enum subject_criterion criterion)
@@ -83,14 +97,16 @@ static uint64_t compute_key(const struct store *store, uint32_t slot, enum subje
         return record->state == GRANT_ACTIVE ? u48_get(record->deadline_ms) + 1 : 0;
     case SUBJECT_DUE_BY:
         return is_live ? U48_MAX - compute_due_ms(store, slot) : 0;
+    case SUBJECT_REVIEWED_AFTER:
+        return get_review_revision(store, record) + 1;
     case SUBJECT_LIVE:
         return is_live;
     case SUBJECT_PENDING:
         return record->state == GRANT_PENDING;
-    case SUBJECT_REVIEWED:
-        return is_reviewed(store, record);
+    case SUBJECT_DENIED_TASK_OR_TOOL:
+        return is_denied(store, record) && is_task_or_tool(store, slot);
     case SUBJECT_LIVE_OR_REVIEWED:
-        return is_live || is_reviewed(store, record);
+        return is_live || get_review_revision(store, record) > 0;
     case SUBJECT_ALL:
         break;
     }

@@ -15,9 +15,12 @@ enum subject_criterion {
     SUBJECT_ENDED_AFTER,     /* The final event was recorded after `time_ms`. */
     SUBJECT_ACTIVE_AFTER,    /* ACTIVE, with a deadline after `time_ms`. */
     SUBJECT_DUE_BY,          /* Live, and derived, used up, or with a deadline or timeout at or before `time_ms`. */
+    /* Approved by an approver, or denied or revoked by a principal other than the subject, after the revision that
+     * `time_ms` holds. */
+    SUBJECT_REVIEWED_AFTER,
     SUBJECT_LIVE,
     SUBJECT_PENDING,
-    SUBJECT_REVIEWED, /* Approved by an approver, or denied or revoked by a principal other than the subject. */
+    SUBJECT_DENIED_TASK_OR_TOOL, /* Denied or revoked as above, and part of a task or valid for MCP tools. */
     SUBJECT_LIVE_OR_REVIEWED,
     SUBJECT_ALL,
 };

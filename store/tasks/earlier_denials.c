@@ -4,6 +4,7 @@
  * arrives, or on the token, task, parent or policy that it names, because the AI agent chooses these. */
 #include "store/tasks/earlier_denials.h"
 
+#include "base/minmax.h"
 #include "proto/grant/prospect.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/bulk_revocation_match.h"
@@ -96,7 +97,30 @@ static bool examine_grant(struct subject_search *index_search, uint32_t slot)
         grant.ended_revision > search->denied_revision && !is_confined_to_task(search, &grant) &&
         !is_reversed(search, &grant))
         search->denied_revision = grant.ended_revision;
+    /* Only the latest denial or approval decides, so the search skips the grants that were reviewed earlier. */
+    index_search->time_ms = max_i64((int64_t)search->denied_revision, (int64_t)search->approved_revision);
     return ++search->n_examined < LIMIT_POLICY_GRANT_SCAN;
+}
+
+static bool note_match(struct subject_search *search, uint32_t slot)
+{
+    (void)slot;
+    *(bool *)search->arg = true;
+    return false;
+}
+
+/* Returns true if a name of `principal` has a denial that can apply to a request that concerns no AI agent. */
+static bool has_agent_denial(const struct store *store, struct slice principal, struct slice resource)
+{
+    const struct person_names person = accounts_names(store, principal);
+    bool is_found = false;
+    struct subject_search search = {
+        .resource = resource, .criterion = SUBJECT_DENIED_TASK_OR_TOOL, .visit = note_match, .arg = &is_found};
+    for (uint32_t i = 0; i < person.n && !is_found; i++) {
+        search.subject = person.names[i];
+        subject_index_search(store, &search);
+    }
+    return is_found;
 }
 
 /* Returns true if a denial for any name of `principal` is later than all approvals found so far. */
@@ -107,7 +131,8 @@ static bool has_denial(struct denial_search *search, struct slice principal)
     /* Any other request can only repeat a grant of a task that has ended, so live grants are irrelevant to it. */
     const bool includes_live = search->is_agent_request && store->bulk_revocations.n > 0;
     struct subject_search index_search = {.resource = search->terms->resource,
-                                          .criterion = includes_live ? SUBJECT_LIVE_OR_REVIEWED : SUBJECT_REVIEWED,
+                                          .criterion =
+                                              includes_live ? SUBJECT_LIVE_OR_REVIEWED : SUBJECT_REVIEWED_AFTER,
                                           .visit = examine_grant,
                                           .arg = search};
     for (uint32_t i = 0; i < person.n && search->n_examined < LIMIT_POLICY_GRANT_SCAN; i++) {
@@ -130,7 +155,10 @@ bool earlier_denials_apply(const struct apply *apply, const struct grant *terms,
                                    .started_revision = request->relation == TASK_WITHIN ? 0 : UINT64_MAX};
     struct grant root;
     search.is_agent_request = concerns_ai_agent(&search, terms);
-    if (!search.is_agent_request && apply->store->objects.kinds[OBJECT_TASK].n == 0)
+    if (!search.is_agent_request && (apply->store->objects.kinds[OBJECT_TASK].n == 0 ||
+                                     !(has_agent_denial(apply->store, terms->subject, terms->resource) ||
+                                       has_agent_denial(apply->store, caller, terms->resource) ||
+                                       has_agent_denial(apply->store, agent, terms->resource))))
         return false;
     if (request->relation == TASK_WITHIN && store_get(apply->store, request->task.id, &root)) {
         search.started_revision = root.requested_revision;
