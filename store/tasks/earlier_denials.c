@@ -14,6 +14,7 @@
 struct denial_search {
     const struct apply *apply;
     const struct grant *terms;
+    bool has_task;          /* The request begins or joins a task. */
     bool is_workload_task;  /* The request belongs to the task of a workload. */
     bool is_agent_request;  /* concerns_ai_agent() is true for the request itself. */
     struct slice initiator; /* The principal that started the request's task, or the caller if there is no task. */
@@ -80,6 +81,16 @@ static bool concerns_ai_agent(const struct denial_search *search, const struct g
            (!grant_id_is_zero(grant->task_id) && !principal_is_person(grant->subject));
 }
 
+/* Returns true if the grant and the request both have the same caller and subject and no task, and the grant needed no
+ * approver. The grant has then passed this check, so no denial from before its request applies to the access that it
+ * covers. */
+static bool has_passed_same_check(const struct denial_search *search, const struct grant *grant)
+{
+    return grant->automatic && !search->has_task && grant_id_is_zero(grant->task_id) && grant->requested_via.len == 0 &&
+           slice_equal(grant->requester, search->apply->command->principal) &&
+           slice_equal(grant->subject, search->terms->subject);
+}
+
 static bool examine_grant(struct subject_search *index_search, uint32_t slot)
 {
     struct denial_search *search = index_search->arg;
@@ -90,9 +101,11 @@ static bool examine_grant(struct subject_search *index_search, uint32_t slot)
     for (uint32_t i = 0; i < grant.n_actions; i++)
         for (uint32_t j = 0; j < terms->n_actions; j++)
             n_shared += slice_equal(grant.actions[i], terms->actions[j]);
+    const uint64_t approved_revision =
+        has_passed_same_check(search, &grant) ? grant.requested_revision : get_approval_revision(&grant);
     if (n_shared == terms->n_actions && resource_covers(grant.resource, terms->resource) &&
-        get_approval_revision(&grant) > search->approved_revision)
-        search->approved_revision = grant.approved_revision;
+        approved_revision > search->approved_revision)
+        search->approved_revision = approved_revision;
     if (n_shared > 0 && concerns_ai_agent(search, &grant) && read_denial(search->apply->store, slot, &grant) &&
         grant.ended_revision > search->denied_revision && !is_confined_to_task(search, &grant) &&
         !is_reversed(search, &grant))
@@ -150,6 +163,7 @@ bool earlier_denials_apply(const struct apply *apply, const struct grant *terms,
     const struct slice agent = has_task ? request->task.agent : caller;
     struct denial_search search = {.apply = apply,
                                    .terms = terms,
+                                   .has_task = has_task,
                                    .is_workload_task = has_task && !principal_is_person(agent),
                                    .initiator = has_task ? request->task.requester : caller,
                                    .started_revision = request->relation == TASK_WITHIN ? 0 : UINT64_MAX};

@@ -16,6 +16,8 @@ import sys
 import tempfile
 import unittest
 
+import psycopg2
+
 from test_console_company import Browser, SharedConsole
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
@@ -327,7 +329,7 @@ class Passwords(ConnectCase):
             Point(self.cluster, "sibling", scope=["db/odd/other"], address="postgresql://other.example.org:3")
         )
         connection = self.connect(dev, grant, resource=resource)
-        parsed = test_proxy.psycopg2.extensions.parse_dsn(shlex.split(connection["psql"])[1])
+        parsed = psycopg2.extensions.parse_dsn(shlex.split(connection["psql"])[1])
         self.assertEqual(
             sorted(zip(parsed.pop("host").split(","), parsed.pop("port").split(","))),
             [("::1", "1"), ("db.example.org", "2")],

@@ -829,8 +829,8 @@ Test(store_growth, costs_do_not_grow_with_requests_for_a_new_user)
     compare_costs(REQUESTS_FOR_NEWCOMER, "REQUESTS_FOR_NEWCOMER");
 }
 
-/* Returns the cost of a request after an operator has revoked `n` grants for the same access, while a task exists. */
-static uint64_t measure_request_after_revocations(const char *resource, uint32_t n)
+/* Returns the cost of a request after `revoker` has revoked `n` grants for the same access, while a task exists. */
+static uint64_t measure_request_after_revocations(const char *resource, const char *revoker, uint32_t n)
 {
     static struct run run;
     struct policy_rule rules[] = {governed_rule("tasks", "mcp/jobs/*"), governed_rule("all", "*")};
@@ -838,25 +838,32 @@ static uint64_t measure_request_after_revocations(const char *resource, uint32_t
     rules[0].budget = (struct task_budget){.time_ms = HOUR_MS};
     create_store(&run, ACTIVE_TASKS, 1);
     prepare(&run, governed_policy(rules, ARRAY_LEN(rules)));
-    for (uint32_t i = 0; i < n; i++)
-        prepare(&run, request(&run, USER, resource));
+    /* The requester revokes each grant of a workload at once. An operator revokes all of the user's grants at the end,
+     * because later requests may need an approver. */
+    const bool is_requester = strcmp(revoker, USER) == 0;
+    const char *subject = is_requester ? WORKLOAD : USER;
+    for (uint32_t i = 0; i < n && !is_requester; i++)
+        prepare(&run, request(&run, subject, resource));
     for (uint32_t i = 0; i < n; i++) {
-        struct command revoke = fixture_about(COMMAND_REVOKE, run.n_grants - n + 1 + i, "user:ops");
+        if (is_requester)
+            prepare(&run, request(&run, subject, resource));
+        struct command revoke = fixture_about(COMMAND_REVOKE, run.n_grants - (is_requester ? 0 : n - 1 - i), revoker);
         fixture_set_comment(&revoke, "not needed");
         prepare(&run, revoke);
     }
-    measure(&run, "", request(&run, USER, resource));
+    measure(&run, "", request(&run, subject, resource));
     store_free(run.store);
     return run.costs[run.n_costs - 1].blocks;
 }
 
 Test(store_growth, G11_the_cost_of_a_request_does_not_grow_with_earlier_revocations)
 {
-    static const char *const resources[] = {"web/reports", "mcp/prod/stock"};
-    for (size_t i = 0; i < ARRAY_LEN(resources); i++) {
-        const uint64_t small = measure_request_after_revocations(resources[i], SMALL);
-        const uint64_t large = measure_request_after_revocations(resources[i], LARGE);
-        expect_leq(large, small + BLOCKS_PER_ITEM * (LARGE - SMALL), "%s", resources[i]);
+    static const char *const cases[][2] = {
+        {"web/reports", "user:ops"}, {"mcp/prod/stock", "user:ops"}, {"mcp/prod/stock", USER}};
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        const uint64_t small = measure_request_after_revocations(cases[i][0], cases[i][1], SMALL);
+        const uint64_t large = measure_request_after_revocations(cases[i][0], cases[i][1], LARGE);
+        expect_leq(large, small + BLOCKS_PER_ITEM * (LARGE - SMALL), "%s, revoked by %s", cases[i][0], cases[i][1]);
     }
 }
 
