@@ -297,7 +297,7 @@ Test(agent_programs, access_requires_a_connection_that_can_be_terminated)
     request_check("HTTP/1.1 400 ", id, "a\\nb");
     request_check("HTTP/1.1 400 ", "", "c2");
     confirm_termination("HTTP/1.1 410 ", "", "c2");
-    send_post("/v1/connections", "expected {", "{\"program\":\"%s%s\"}", id, "");
+    send_post("/v1/connections", "invalid request body", "{\"program\":\"%s%s\"}", id, "");
     guard.locked = true;
     request_check("\"reason\":\"LOCKED\"", id, "c2");
     expect_eq(guard.n_open, 1);
