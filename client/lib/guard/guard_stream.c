@@ -689,10 +689,11 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **why
     int64_t at_us =
         since_us + guard_hedge_delay_us(&guard->timeouts, lease_us(guard), guard->state.valid_until_us - since_us,
                                         stream->reconnect_window_ms * 1000ll, rank);
-    /* The first pong follows the activation, for which the point must first catch up with the events. */
+    /* The first pong follows the activation, for which the point must first catch up with the events. If they
+     * stop, the point must be admitted at another node before the leader deregisters it, one lease later. */
     if (guard->state.time_us == 0) {
         const int64_t limit_us = 2 * lease_us(guard) << min_i64(guard->timeouts.slow_starts, SLOW_START_DOUBLINGS_MAX);
-        at_us = max_i64(at_us, min_i64(stream->event_us + lease_us(guard), since_us + limit_us));
+        at_us = max_i64(at_us, min_i64(stream->event_us + lease_us(guard) * 2 / 3, since_us + limit_us));
     }
     return at_us + min_i64(stream->late_us, lease_us(guard));
 }
