@@ -16,8 +16,10 @@ done
 export LAPSE_BUILD=${LAPSE_BUILD:-$root/build}
 [[ -x $LAPSE_BUILD/client/lapse && -x $LAPSE_BUILD/node/lapsed ]] || die "$LAPSE_BUILD has no Lapse; build it: scripts/build"
 images_begin
-install_missing etcd-server containerd containernetworking-plugins dnsmasq-base busybox-static jq openssl \
+install_missing etcd-server containerd containernetworking-plugins dnsmasq-base busybox-static curl jq openssl \
   prometheus python3-yaml
+
+/usr/bin/python3 -B "$root/tests/kubernetes/test_five_nodes.py" --verbose
 
 LAPSE_IMAGES=$(mktemp -d)
 export LAPSE_IMAGES

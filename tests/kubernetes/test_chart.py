@@ -51,9 +51,11 @@ def helm(command, *args, **options):
     return run("helm", command, "lapse", CHART, "--values=-", *args, input=json.dumps(VALUES), **options)
 
 
-def render(*settings):
-    """Returns the chart's objects by kind and name."""
-    text = helm("template", *(f"--set={setting}" for setting in settings)).stdout
+def render(*settings, **values):
+    """Returns the chart's objects by kind and name. Each of `settings` is an argument of --set."""
+    options = [f"--set={setting}" for setting in settings]
+    options += [f"--set-json={key}={json.dumps(value)}" for key, value in values.items()]
+    text = helm("template", "--namespace=lapse", *options).stdout
     return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(text) if item}
 
 
@@ -277,6 +279,11 @@ class Rendering(unittest.TestCase):
             "trustDomain=Example Org": "trustDomain",
             "image.repository=": "image.repository is not set",
             "replicas=5": "replicas",
+            "replicaCount=4": "replicaCount",
+            "replicaCount=5,tls.highestNodeId=5": "leaves no ID",
+            f"replicaCount=5,clusterDomain={'x' * 100}": "agent.conf allows 620",
+            "service.ipFamilies={ipv6}": "ipFamilies",
+            "commonLabels.team=1": "commonLabels",
             "backup.keep=0": "keep",
             "image.repository=localhost:5000/lapse-node:1": "move it to image.tag",
             "tls.certManager.enabled=true": "issuerRef.name is not set",
@@ -290,6 +297,72 @@ class Rendering(unittest.TestCase):
                 done = helm("template", "--set", setting, check=False)
                 self.assertNotEqual(done.returncode, 0)
                 self.assertIn(message, done.stderr)
+
+    def test_labels_and_annotations_are_added_but_change_no_selector(self):
+        settings = "monitoring.enabled=true", "tls.certManager.enabled=true", "tls.certManager.issuerRef.name=lapse"
+        reserved = dict.fromkeys(("app.kubernetes.io/component", "checksum/config", "helm.sh/resource-policy"), "x")
+        values = {"commonLabels": {"team": "iam", "owner": "common", "app.kubernetes.io/name": "x"}}
+        values["commonAnnotations"] = {"team": "iam", "owner": "common", **reserved}
+        for key in "podLabels", "podAnnotations", "backup.podLabels", "backup.podAnnotations":
+            values[key] = {"owner": key, **reserved}
+        for key in "service.labels", "service.annotations":
+            values[key] = {"owner": key, **reserved}
+
+        def pop_metadata(objects):
+            """Removes and returns the metadata of all objects, and of the templates of jobs and pods."""
+            job = objects["CronJob", "lapse-backup"]["spec"]["jobTemplate"]
+            pod = objects["StatefulSet", "lapse"]["spec"]["template"]
+            items = {**objects, "job": job, "backup pod": job["spec"]["template"], "node pod": pod}
+            return {name: item.pop("metadata") for name, item in items.items()}
+
+        plain, labeled = render(*settings), render(*settings, **values)
+        before, after = pop_metadata(plain), pop_metadata(labeled)
+        self.assertEqual(labeled, plain)
+        self.assertEqual(render(**dict.fromkeys(values)), render(), "null must be equivalent to an empty map")
+        owners = {
+            "node pod": ("podLabels", "podAnnotations"),
+            "backup pod": ("backup.podLabels", "backup.podAnnotations"),
+            ("Service", "lapse"): ("service.labels", "service.annotations"),
+        }
+        for name in before:
+            for field, owner in zip(("labels", "annotations"), owners.get(name, ("common", "common"))):
+                with self.subTest(name=name, field=field):
+                    expected = {"team": "iam", "owner": owner, **before[name].get(field, {})}
+                    self.assertEqual({key: after[name][field].get(key) for key in expected}, expected)
+
+    def test_extra_containers_and_volumes_follow_those_of_the_chart(self):
+        volume, mount = {"name": "shared", "emptyDir": {}}, {"name": "shared", "mountPath": "/shared"}
+        first, sidecar = ({"name": name, "image": "busybox", "volumeMounts": [mount]} for name in ("first", "sidecar"))
+        objects = render(
+            extraInitContainers=[first], extraContainers=[sidecar], extraVolumes=[volume], extraVolumeMounts=[mount]
+        )
+        pod = objects["StatefulSet", "lapse"]["spec"]["template"]["spec"]
+        self.assertEqual((pod["initContainers"], pod["containers"][1:]), ([first], [sidecar]))
+        self.assertEqual((pod["volumes"][-1], pod["containers"][0]["volumeMounts"][-1]), (volume, mount))
+
+    def test_raising_the_replica_count_restarts_no_pod(self):
+        three, five = (render(replicaCount=count)["StatefulSet", "lapse"]["spec"] for count in (3, 5))
+        self.assertEqual(five, {**three, "replicas": 5})
+
+    def test_the_listeners_match_the_families_of_the_service(self):
+        for service, peer, probes in (
+            ({}, "0.0.0.0", "0.0.0.0"),
+            ({"ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack"}, "0.0.0.0", "0.0.0.0"),
+            ({"ipFamilies": ["IPv6"]}, "[::]", "[::]"),
+            ({"ipFamilyPolicy": "PreferDualStack"}, "[::]", "0.0.0.0"),
+            ({"ipFamilies": ["IPv4", "IPv6"], "ipFamilyPolicy": "RequireDualStack"}, "[::]", "0.0.0.0"),
+            ({"ipFamilies": ["IPv6", "IPv4"], "ipFamilyPolicy": "RequireDualStack"}, "[::]", "[::]"),
+        ):
+            with self.subTest(service):
+                objects = render(service=service)
+                spec = objects["Service", "lapse"]["spec"]
+                self.assertEqual({key: spec[key] for key in spec if key.startswith("ipFamil")}, service)
+                config = objects["ConfigMap", "lapse"]["data"]["lapsed.conf"]
+                self.assertIn(f"client = {peer}:7400\nhttp = {probes}:7402\npeer = {peer}:7401\n", config)
+
+    def test_helm_lint_has_no_warning(self):
+        options = "--strict", "--values=-", "--set=replicaCount=5,service.ipFamilies={IPv6},commonLabels.team=iam"
+        run("helm", "lint", CHART, *options, input=json.dumps(VALUES))
 
     def test_cert_manager_fills_every_secret_that_a_pod_mounts(self):
         objects = render("tls.certManager.enabled=true", "tls.certManager.issuerRef.name=lapse", "tls.highestNodeId=4")

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: lapse
-description: A three-node cluster of Lapse, the replicated store of just-in-time access grants
+description: A cluster of Lapse, the replicated store of just-in-time access grants
 type: application
 version: 0.6.0-dev
 appVersion: 0.6.0-dev

@@ -3,6 +3,9 @@
 # The SPIFFE trust domain of all certificates, such as example.org. Required.
 trustDomain: ""
 
+# The number of nodes: 3 or 5. You can raise it later, but you cannot lower it.
+replicaCount: 3
+
 # The settings that `lapse-nodes init` uses when it creates the cluster. Later changes have no effect on the cluster.
 init:
   # The path of the first operator's SPIFFE ID.
@@ -44,7 +47,7 @@ storage:
   className: ""
 
 antiAffinity:
-  # Requires a different value of topologyKey for each node. Disable it only on a test cluster with fewer than three machines.
+  # Requires a different value of topologyKey for each node. Disable it only on a test cluster with fewer machines than nodes.
   enabled: true
   topologyKey: kubernetes.io/hostname
 
@@ -67,14 +70,32 @@ podSecurityContext:
 # The DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
+# The headless Service of the nodes.
+service:
+  # For example [IPv6] or [IPv6, IPv4]. The first entry must be the family of the pods' primary address. An empty list assumes IPv4.
+  ipFamilies: []
+  # SingleStack, PreferDualStack or RequireDualStack.
+  ipFamilyPolicy: ""
+  labels: {}
+  annotations: {}
+
+# The chart adds these to all its objects and pods, except for the nodes' volume claims. A change restarts the pods.
+# No value overrides the chart's own labels and annotations.
+commonLabels: {}
+commonAnnotations: {}
+
 # These values have the same format as in a pod. nodeSelector and tolerations also apply to the backup job.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+podLabels: {}
 podAnnotations: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+extraInitContainers: []
+# A pod counts as unavailable while one of these containers is not ready, which blocks upgrades and evictions.
+extraContainers: []
 
 # A CronJob that writes backups to the volume RELEASE-backups. It reads the certificate of workload/backup from the Secret RELEASE-backup.
 backup:
@@ -87,6 +108,8 @@ backup:
     className: ""
   resources:
     requests: {cpu: 100m, memory: 128Mi}
+  podLabels: {}
+  podAnnotations: {}
 
 # Objects for the Prometheus Operator.
 monitoring:

@@ -5,11 +5,22 @@ app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
-{{/* The labels of an object, with the same arguments as lapse.selector. */}}
-{{- define "lapse.labels" -}}
-{{ include "lapse.selector" . }}
-app.kubernetes.io/version: {{ (first .).Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
+{{/* The labels and annotations of a pod. Arguments: the root context, the component, and the pod's own labels and annotations.
+The selector has the highest precedence, and the common values have the lowest. */}}
+{{- define "lapse.podMetadata" -}}
+{{- $values := (first .).Values -}}
+labels: {{ merge (include "lapse.selector" (slice . 0 2) | fromYaml) (index . 2 | default dict) ($values.commonLabels | default dict) | toJson }}
+{{- with merge dict (index . 3 | default dict) ($values.commonAnnotations | default dict) }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The labels and annotations of any other object, with the same arguments as lapse.podMetadata. The last two are optional. */}}
+{{- define "lapse.metadata" -}}
+{{- $root := first . }}
+{{- $arguments := concat . (list dict dict) }}
+{{- $labels := dict "app.kubernetes.io/version" $root.Chart.AppVersion "app.kubernetes.io/managed-by" $root.Release.Service }}
+{{- include "lapse.podMetadata" (list $root (index . 1) (merge $labels (index $arguments 2 | default dict)) (index $arguments 3)) }}
 {{- end }}
 
 {{/* The DNS name of the headless Service. The name of each pod is a subdomain of it. */}}
@@ -17,9 +28,15 @@ app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
 {{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* The client addresses of the three pods, separated by commas. */}}
+{{/* The client addresses of the pods, separated by commas. */}}
 {{- define "lapse.endpoints" -}}
-{{- range $i, $ordinal := list 1 2 3 }}{{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $ordinal }}.{{ include "lapse.domain" $ }}:7400{{ end }}
+{{- range $i := until (int .Values.replicaCount) }}{{ if $i }},{{ end }}{{ $.Release.Name }}-{{ add1 $i }}.{{ include "lapse.domain" $ }}:7400{{ end }}
+{{- end }}
+
+{{/* The address on which the programs listen. [::] includes IPv4, but it is not the default because it requires a kernel with IPv6. */}}
+{{- define "lapse.listenHost" -}}
+{{- $service := .Values.service }}
+{{- or (has "IPv6" $service.ipFamilies) (hasSuffix "DualStack" (toString $service.ipFamilyPolicy)) | ternary "[::]" "0.0.0.0" }}
 {{- end }}
 
 {{/* Renders a map of sections as a configuration file. A list repeats its key. */}}
@@ -36,9 +53,12 @@ app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
 
 {{- define "lapse.nodeConfig" -}}
 {{- $tls := "/etc/lapse/tls/${node-id}" }}
+{{- $host := include "lapse.listenHost" . }}
+{{- /* For listen.http, [::] excludes IPv4. The kubelet and Prometheus connect to the pod's primary address. */}}
+{{- $httpHost := join "," .Values.service.ipFamilies | hasPrefix "IPv6" | ternary "[::]" "0.0.0.0" }}
 {{- $defaults := dict
   "node" (dict "data-dir" "/var/lib/lapse/data")
-  "listen" (dict "client" "0.0.0.0:7400" "peer" "0.0.0.0:7401" "http" "0.0.0.0:7402")
+  "listen" (dict "client" (print $host ":7400") "peer" (print $host ":7401") "http" (print $httpHost ":7402"))
   "tls" (dict "certificate" (print $tls "/tls.crt") "key" (print $tls "/tls.key") "ca-file" (print $tls "/ca.crt")) }}
 {{- include "lapse.ini" (mergeOverwrite $defaults (deepCopy .Values.config)) | trim }}
 {{- end }}

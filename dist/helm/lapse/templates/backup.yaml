@@ -4,8 +4,7 @@ kind: PersistentVolumeClaim
 metadata:
   name: {{ .Release.Name }}-backups
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "lapse.labels" (list . "backup") | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep}
+  {{- include "lapse.metadata" (list . "backup" dict (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 spec: {{- include "lapse.claim" .Values.backup.storage | nindent 2 }}
 ---
 apiVersion: batch/v1
@@ -13,17 +12,17 @@ kind: CronJob
 metadata:
   name: {{ .Release.Name }}-backup
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "lapse.labels" (list . "backup") | nindent 4 }}
+  {{- include "lapse.metadata" (list . "backup") | nindent 2 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid
   jobTemplate:
+    metadata: {{- include "lapse.metadata" (list . "backup") | nindent 6 }}
     spec:
       # Without a deadline, one job that cannot start would block all later backups.
       activeDeadlineSeconds: 7200
       template:
-        metadata:
-          labels: {{- include "lapse.selector" (list . "backup") | nindent 12 }}
+        metadata: {{- include "lapse.podMetadata" (list . "backup" .Values.backup.podLabels .Values.backup.podAnnotations) | nindent 10 }}
         spec:
           {{- include "lapse.pod" . | nindent 10 }}
           restartPolicy: Never

@@ -17,7 +17,7 @@ kind: Certificate
 metadata:
   name: {{ $.Release.Name }}-{{ .name }}
   namespace: {{ .namespace | default $.Release.Namespace | quote }}
-  labels: {{- include "lapse.labels" (list $ .component) | nindent 4 }}
+  {{- include "lapse.metadata" (list $ .component) | nindent 2 }}
 spec:
   secretName: {{ $.Release.Name }}-{{ .name }}
   issuerRef: {{ toJson $.Values.tls.certManager.issuerRef }}

@@ -3,7 +3,7 @@ kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "lapse.labels" (list . "node") | nindent 4 }}
+  {{- include "lapse.metadata" (list . "node") | nindent 2 }}
 data:
   lapsed.conf: |
     {{- include "lapse.nodeConfig" . | nindent 4 }}
@@ -12,4 +12,5 @@ data:
   {{- end }}
   # lapse-nodes reads the remaining keys.
   domain: {{ include "lapse.domain" . }}
+  replicas: "{{ .Values.replicaCount }}"
   operator: spiffe://{{ .Values.trustDomain }}/{{ .Values.init.operator }}

@@ -3,7 +3,7 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "lapse.labels" (list . "node") | nindent 4 }}
+  {{- include "lapse.metadata" (list . "node") | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

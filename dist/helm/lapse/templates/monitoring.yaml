@@ -10,7 +10,7 @@ relabelings:
 {{- $root := first . -}}
 name: {{ $root.Release.Name }}-{{ last . }}
 namespace: {{ $root.Release.Namespace | quote }}
-labels: {{ merge (include "lapse.labels" (list $root "monitoring") | fromYaml) $root.Values.monitoring.labels | toJson }}
+{{ include "lapse.metadata" (list $root "monitoring" $root.Values.monitoring.labels) }}
 {{- end }}
 
 {{- if .Values.monitoring.enabled }}

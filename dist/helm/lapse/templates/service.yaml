@@ -3,9 +3,15 @@ kind: Service
 metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "lapse.labels" (list . "node") | nindent 4 }}
+  {{- include "lapse.metadata" (list . "node" .Values.service.labels .Values.service.annotations) | nindent 2 }}
 spec:
   clusterIP: None
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
+  {{- with .Values.service.ipFamilies }}
+  ipFamilies: {{ toJson . }}
+  {{- end }}
   # A node becomes ready only after it has reached its peers by their names.
   publishNotReadyAddresses: true
   selector: {{- include "lapse.selector" (list . "node") | nindent 4 }}

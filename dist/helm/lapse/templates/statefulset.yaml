@@ -3,9 +3,9 @@ kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "lapse.labels" (list . "node") | nindent 4 }}
+  {{- include "lapse.metadata" (list . "node") | nindent 2 }}
 spec:
-  replicas: 3
+  replicas: {{ .Values.replicaCount }}
   ordinals: {start: 1}
   serviceName: {{ .Release.Name }}
   # A node is not ready without a quorum, so the pods must start together.
@@ -14,9 +14,8 @@ spec:
   selector:
     matchLabels: {{- include "lapse.selector" (list . "node") | nindent 6 }}
   template:
-    metadata:
-      labels: {{- include "lapse.selector" (list . "node") | nindent 8 }}
-      annotations: {{ merge (dict "checksum/config" (include "lapse.nodeConfig" . | sha256sum)) .Values.podAnnotations | toJson }}
+    {{- $annotations := merge (dict "checksum/config" (include "lapse.nodeConfig" . | sha256sum)) (.Values.podAnnotations | default dict) }}
+    metadata: {{- include "lapse.podMetadata" (list . "node" .Values.podLabels $annotations) | nindent 6 }}
     spec:
       {{- include "lapse.pod" . | nindent 6 }}
       {{- with .Values.priorityClassName }}
@@ -30,7 +29,11 @@ spec:
               labelSelector:
                 matchLabels: {{- include "lapse.selector" (list . "node") | nindent 18 }}
       {{- end }}
+      {{- with .Values.extraInitContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
+        # lapse-nodes requires that this container is the first.
         - name: lapsed
           {{- include "lapse.container" . | nindent 10 }}
           args: [--config, /etc/lapse/config/lapsed.conf, --await-data]
@@ -70,6 +73,9 @@ spec:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
+        {{- range .Values.extraContainers }}
+        - {{ toJson . }}
+        {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ .Release.Name }}}

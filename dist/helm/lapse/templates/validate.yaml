@@ -17,6 +17,19 @@
 {{- if and .Values.tls.certManager.enabled (not .Values.tls.certManager.issuerRef.name) }}
 {{- fail "tls.certManager.issuerRef.name is not set: name the issuer that signs with Lapse's CA" }}
 {{- end }}
+{{- $replicas := int .Values.replicaCount }}
+{{- if le (int .Values.tls.highestNodeId) $replicas }}
+{{- fail (printf "tls.highestNodeId is %v, which leaves no ID for replacing one of %d nodes: raise it" .Values.tls.highestNodeId $replicas) }}
+{{- end }}
+{{- /* LIMIT_CONFIG_LINE is 640 bytes, including the key and the line ending. */}}
+{{- $length := include "lapse.endpoints" . | len }}
+{{- if and .Values.agents (gt $length 620) }}
+{{- fail (printf "the endpoints have %d characters, but agent.conf allows 620: use a shorter release name or namespace" $length) }}
+{{- end }}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "replicas" "0" | int }}
+{{- if lt $replicas $installed }}
+{{- fail (printf "cannot lower replicaCount to %d, because the deleted pods would still count toward the quorum: set it to %d" $replicas $installed) }}
+{{- end }}
 {{- with .Values.config.node }}
 {{- fail "config.node cannot be set, because the chart and lapse-nodes manage the node ID, the data directory and the join list" }}
 {{- end }}
