@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
@@ -54,8 +55,9 @@ struct since {
     char caller[LIMIT_PRINCIPAL + 1];
     /* The export's hash at the backup's revision differs from the backup's, so the two have different histories. */
     bool other_history;
-    size_t n_rejected;    /* Number of changes that the cluster refused to repeat. */
-    json_t *known[KNOWN]; /* The changes found in the export: one set of names for each kind of change. */
+    size_t n_rejected;      /* Number of changes that the cluster refused to repeat. */
+    int64_t certificate_ms; /* The longest lifetime of login certificates that an issuer was given after the backup. */
+    json_t *known[KNOWN];   /* The changes found in the export: one set of names for each kind of change. */
 };
 
 /* --- Reading the export ------------------------------------------------------------------------------------------- */
@@ -125,6 +127,7 @@ static void note_object(struct since *since, const char *type, const json_t *eve
         json_object_del(since->known[REMOVED + i], name);
         note_by_hand(since, word, name);
     }
+    since->certificate_ms = max_i64(since->certificate_ms, audit_number(event, "issuer.certificate_ms"));
     if (strcmp(type, "EVENT_ACCOUNT_BOUND") == 0)
         note_by_hand(since, word, audit_text(event, "account.name"));
     else if (strcmp(type, "EVENT_SCIM_CLIENT_CHANGED") == 0)
@@ -372,7 +375,7 @@ static lapse_result compare_policy(struct cli *cli, struct since *since, const c
  * therefore locked until the certificate of that key has expired. */
 static lapse_result find_certificate_expiries(struct cli *cli, struct since *since, struct lapse_error *error)
 {
-    int64_t lasts_ms = HOUR_MS;
+    int64_t lasts_ms = max_i64(HOUR_MS, since->certificate_ms);
     const char *subject;
     json_t *logout;
     void *next;
@@ -394,32 +397,39 @@ static lapse_result find_certificate_expiries(struct cli *cli, struct since *sin
     return result;
 }
 
-static lapse_result set_lock(struct cli *cli, const struct lapse_lock *what, struct lapse_error *error)
+/* Sets the lock, unless the target has a lock that lasts at least as long. A new lock would replace that one. */
+static lapse_result set_lock(struct cli *cli, const struct lapse_lock *lock, struct lapse_error *error)
 {
+    char name[LOCK_NAME_SIZE + 1];
+    struct lapse_lock_list list;
     struct lapse_change change;
-    const struct lapse_lock_args args = {.lock = *what, .wait = LAPSE_WAIT_COMMITTED};
+    if (strlen(lock->target) > LIMIT_RESOURCE)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the export contains a lock whose target is too long");
+    name[lock_name((enum lock_kind)lock->kind, slice_str(lock->target), name).len] = '\0';
+    const struct lapse_list_objects_args first = {.page_size = 1, .prefix = name};
+    const lapse_result result = lapse_list_locks(cli->client, &first, cli->timeout_ms, &list, error);
+    if (!lapse_is_ok(result))
+        return result;
+    const bool is_covered =
+        list.n_locks > 0 && strcmp(list.locks[0].name, name) == 0 &&
+        (list.locks[0].until_ms == 0 || (lock->until_ms != 0 && list.locks[0].until_ms >= lock->until_ms));
+    lapse_lock_list_free(&list);
+    if (is_covered)
+        return result;
+    const struct lapse_lock_args args = {.lock = *lock, .wait = LAPSE_WAIT_COMMITTED};
     return release_change(lapse_lock(cli->client, &args, cli->timeout_ms, &change, error), &change);
 }
 
-/* Locks the subject until `until_ms`. Keeps an existing lock, because it may last longer. */
+/* Locks a subject that was logged out, until `until_ms`. */
 static lapse_result lock_out(struct cli *cli, struct since *since, const char *subject, int64_t until_ms,
                              struct lapse_error *error)
 {
-    char name[LIMIT_OBJECT_NAME + 1];
-    struct lapse_lock_list list;
-    const struct lapse_list_objects_args first = {.page_size = 1, .prefix = name};
-    const struct lapse_lock until = {.kind = LAPSE_LOCK_SUBJECT,
-                                     .target = subject,
-                                     .reason =
-                                         "logged out after the backup; locked until that login's certificate expires",
-                                     .until_ms = until_ms};
-    (void)snprintf(name, sizeof name, "subject:%s", subject);
-    lapse_result result = lapse_list_locks(cli->client, &first, cli->timeout_ms, &list, error);
-    if (!lapse_is_ok(result))
-        return result;
-    bool locked = list.n_locks > 0 && strcmp(list.locks[0].name, name) == 0;
-    lapse_lock_list_free(&list);
-    return locked ? result : tolerate_rejection(since, set_lock(cli, &until, error), error);
+    const struct lapse_lock lock = {.kind = LAPSE_LOCK_SUBJECT,
+                                    .target = subject,
+                                    .reason =
+                                        "logged out after the backup; locked until that login's certificate expires",
+                                    .until_ms = until_ms};
+    return tolerate_rejection(since, set_lock(cli, &lock, error), error);
 }
 
 /* --- Repeating revocations and removals --------------------------------------------------------------------------- */

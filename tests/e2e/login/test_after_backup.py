@@ -96,6 +96,8 @@ class AfterBackup(unittest.TestCase):
         )
         for target in ("subject", "user:dev6"), ("resource", "api/*"):
             lapse_output("operator", "lock", *target, "--reason", "permanent", "--yes")
+        lapse_output("operator", "lock", "subject", "user:dev7", "--duration", "10m", "--reason", "short", "--yes")
+        lapse_output("operator", "lock", "resource", "ci/*", "--reason", "permanent", "--yes")
         okta = cluster.sender(Okta, "directory")
         for member in "user:shorter", "user:longer", "user:over":
             lapse_output(
@@ -110,6 +112,9 @@ class AfterBackup(unittest.TestCase):
         for subject in "user:dev6", "user:dev7":
             cluster.lapse("operator", "logout", subject, "--reason", "laptop stolen")
         lapse_output("operator", "unlock", "resource:api/*")
+        lapse_output("operator", "unlock", "resource:ci/*")
+        for target in ("resource", "ci/*"), ("subject", "user:dev9"):
+            lapse_output("operator", "lock", *target, "--duration", "10m", "--reason", "short", "--yes")
         lapse_output("operator", "lock", "point", "edge1", "--reason", "its machine was taken over", "--yes")
         lapse_output("operator", "lock", "resource", "web/*", "--reason", "broken into", "--yes")
         lapse_output("operator", "cluster", "roles", "set", principal("dev2"), "requester")
@@ -137,12 +142,15 @@ class AfterBackup(unittest.TestCase):
                 "point:edge1",
                 "resource:web/*",
                 "resource:api/*",
+                "resource:ci/*",
                 "subject:user:dev6",
                 "subject:user:dev7",
                 "subject:user:dev9",
             },
         )
-        self.assertIn("until it is lifted", locks["subject:user:dev6"])
+        for name in "subject:user:dev6", "subject:user:dev9", "resource:ci/*":
+            self.assertIn("until it is lifted", locks[name], "a shorter lock must not replace a longer one")
+        self.assertIn("logged out after the backup", locks["subject:user:dev7"], "the logout outlasts the short lock")
         self.assertIn("UNLOCKED resource:api/*", reported)
         self.assertEqual(
             {
