@@ -239,7 +239,7 @@ class SingleSignOn:
         dev, dba = self.enterContext(Visitor("dev3")), self.enterContext(Visitor("dba1"))
         account = self.add_account("dev3")
         dev.browser.get(self.application)
-        self.complete_login(dev, account, "Access denied", "dev3@corp.example", "web/prometheus", "no active grant")
+        self.complete_login(dev, account, "Access denied", "dev3@corp.example", "web/prometheus", "(NO_GRANT)")
         self.nothing_serious(dev, "denied")
         dev.press("Request access")
         dev.press("Log in")
@@ -279,7 +279,7 @@ class SingleSignOn:
         dba.press("Revoke now")
         dba.sees(self.gateway.name, "confirmed", "No exposure matches")
         dev.browser.refresh()
-        dev.sees("Access denied", "no active grant")
+        dev.sees("Access denied", "(NO_GRANT)")
 
 
 class WithNginx(SingleSignOn, SharedConsole, Accessible):
