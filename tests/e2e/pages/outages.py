@@ -29,7 +29,13 @@ class Outages(Pages):
         frozen = cluster.nodes[2]
         operator = self.visitor(cluster, "operator")
         operator.go("cluster")
-        operator.sees("Disk sync", "Longest pause", "Round trip")
+        operator.sees("Longest pause", "Round trip")
+        # A node reports its sync latency only after several recent writes.
+        eventually(
+            "the page shows the sync latency",
+            lambda: cluster.request_active() and "Disk sync" in operator.text(),
+            pause_s=0.5,
+        )
         frozen.pause()
         self.addCleanup(frozen.resume)
         operator.sees("Node 3 has not responded for")
