@@ -184,6 +184,8 @@ class Packages(AgentCase):
                 client = eventually("the proxy forwards the request", connect)
                 target = SlowReader(self.enterContext(listener.accept()[0]))
                 if response:
+                    # Go's transport rejects a response that arrives before it has sent the request.
+                    eventually("the request arrives", target.count_delivered)
                     target.socket.sendall(response)
                     self.assertIn(b" 101 ", client.recv(4096))
                 client.sendall(bytes(400_000))
