@@ -8,7 +8,7 @@
 #include "proto/model.h"
 #include "proto/grant/lock.h"
 
-/* Field numbers from objects.proto. tests/unit/node/test_audit_frame.c compares them with the generated ones. */
+/* Field numbers from objects.proto. tests/unit/node/audit/test_audit_frame.c compares them with the generated ones. */
 enum {
     LOCK_KIND = 2,
     LOCK_TARGET = 3,
