@@ -64,6 +64,7 @@ class Sources:
             *root.glob("*.md"),
             *root.glob("docs/**/*.md"),
             *(root / name / "README.md" for name in self.directories),
+            *root.glob("client/*/README.md"),  # The session packages.
         ]
 
     def write(self, name, text):
