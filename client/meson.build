@@ -74,7 +74,7 @@ custom_target('manual page', output: 'lapse.1', capture: true, command: [lapse_e
   install: true, install_dir: get_option('mandir') / 'man1')
 install_man('../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5')
 if features['systemd']
-  install_data('../dist/lapse-agent.service', '../dist/lapse-archive.service', '../dist/lapse-archive.timer', '../dist/lapse-backup.service', '../dist/lapse-backup.timer', '../dist/lapse-console.service', '../dist/lapse-mcp@.service', '../dist/lapse-mcp-stdio@.service', '../dist/lapse-pam-agent.service', '../dist/lapse-probe.service', '../dist/lapse-provisioner.service', '../dist/lapse-proxy.service', install_dir: 'lib/systemd/system')
+  install_data('../dist/lapse-agent.service', '../dist/lapse-archive.service', '../dist/lapse-archive.timer', '../dist/lapse-audit-backup.service', '../dist/lapse-audit-backup.timer', '../dist/lapse-backup.service', '../dist/lapse-backup.timer', '../dist/lapse-console.service', '../dist/lapse-mcp@.service', '../dist/lapse-mcp-stdio@.service', '../dist/lapse-pam-agent.service', '../dist/lapse-probe.service', '../dist/lapse-provisioner.service', '../dist/lapse-proxy.service', install_dir: 'lib/systemd/system')
 endif
 install_data('../dist/haproxy/lapse.lua', install_dir: get_option('datadir') / 'lapse/haproxy')
 install_data('../dist/nginx/lapse.conf', '../dist/nginx/console.conf', '../dist/haproxy/lapse.cfg', install_dir: get_option('datadir') / 'doc/lapse/examples',

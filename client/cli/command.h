@@ -157,6 +157,7 @@ extern const struct cli_command command_audit_head;
 extern const struct cli_command command_audit_keys;
 extern const struct cli_command command_audit_export;
 extern const struct cli_command command_audit_archive;
+extern const struct cli_command command_audit_backup;
 extern const struct cli_command command_audit_verify;
 extern const struct cli_command command_audit_undo;
 extern const struct cli_command command_audit_who;

@@ -88,6 +88,7 @@ const struct cli_command *const cli_commands[] = {
     &command_audit_keys,
     &command_audit_export,
     &command_audit_archive,
+    &command_audit_backup,
     &command_audit_verify,
     &command_audit_undo,
     &command_audit_who,

@@ -484,6 +484,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'lapse_last_audit_backup_timestamp_seconds{instance="node1"}', values: 0x70}
+      - {series: 'lapse_last_audit_backup_timestamp_seconds{instance="node2"}', values: 0+60x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseAuditBackupOld",alertstate="firing"})'
+        eval_time: 60m
+      - expr: 'count(ALERTS{alertname="LapseAuditBackupOld",alertstate="firing"})'
+        eval_time: 61m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'lapse_audit_lag_revisions{instance="node1"}', values: 5000x9 5001x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseAuditLagging",alertstate="firing"})'

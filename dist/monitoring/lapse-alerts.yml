@@ -374,6 +374,15 @@ groups:
           summary: There is no confirmed backup from the last 25 hours.
           runbook: docs/operations/alerts.md#lapsebackupold
 
+      - alert: LapseAuditBackupOld
+        # The metric is 0 from a node's start until the next confirmation.
+        expr: time() - lapse_last_audit_backup_timestamp_seconds > 1800
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: No copy of the audit backup was confirmed to this node recently, so the node keeps all audit records.
+          runbook: docs/operations/alerts.md#lapseauditbackupold
+
   # Policies and admin roles
   - name: lapse-admin-roles
     rules:

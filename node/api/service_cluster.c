@@ -230,11 +230,12 @@ static lapse_result prepare_confirm_backup(const struct unary_request *request, 
 {
     lapse_v1_ConfirmBackupRequest message;
     lapse_result result = proto_decode(lapse_v1_ConfirmBackupRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result) && message.time_ms <= 0)
+    if (lapse_is_ok(result) && message.audit_epoch == 0 && message.time_ms <= 0)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "invalid time_ms: use the value from the last BackupChunk of the backup");
     if (lapse_is_ok(result))
-        call->kept_ms = message.time_ms;
+        call->confirmed =
+            (struct core_backup_confirmation){message.time_ms, message.audit_epoch, message.audit_revision};
     return result;
 }
 

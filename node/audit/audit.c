@@ -260,6 +260,11 @@ void audit_set_keep(struct audit *audit, int64_t keep_ms, uint64_t keep_bytes)
     atomic_store(&audit->keep_bytes, keep_bytes);
 }
 
+void audit_set_keep_from(struct audit *audit, uint64_t revision)
+{
+    atomic_store(&audit->keep_from, revision);
+}
+
 static void init_shared(struct audit *audit)
 {
     CHECK(pthread_mutex_init(&audit->lock, NULL) == 0);
@@ -292,6 +297,7 @@ lapse_result audit_open(const struct audit_options *options, const struct audit_
     audit->reserve_bytes = options->reserve_bytes;
     audit->gather_us = options->gather_us != 0 ? options->gather_us : AUDIT_GATHER_US;
     audit->segment_records = options->segment_records != 0 ? options->segment_records : LIMIT_AUDIT_SEGMENT;
+    audit_set_keep_from(audit, options->keep_from);
     audit_set_keep(audit, options->keep_ms, options->keep_bytes);
     audit->handler = *handler;
     audit->handler_arg = arg;

@@ -47,6 +47,8 @@ struct audit_options {
     int64_t keep_ms;
     /* Retention by size: the oldest segments are removed while the database is larger than this. 0 means no limit. */
     uint64_t keep_bytes;
+    /* Retention never removes this revision or a later one, because they have no backup. 0 means no restriction. */
+    uint64_t keep_from;
     struct audit_position start; /* The store's position before this process applies anything. */
 };
 
@@ -66,6 +68,8 @@ void audit_close(struct audit *audit);
 
 /* Changes the retention limits (see struct audit_options). Any thread. */
 void audit_set_keep(struct audit *audit, int64_t keep_ms, uint64_t keep_bytes);
+/* Changes `keep_from` (see struct audit_options). Any thread. */
+void audit_set_keep_from(struct audit *audit, uint64_t revision);
 
 /* --- Functions for the core loop ---------------------------------------------------------------------------------- */
 

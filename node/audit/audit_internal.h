@@ -156,7 +156,7 @@ struct audit {
     int64_t gather_us;
     uint64_t segment_records;
     _Atomic(int64_t) keep_ms;
-    _Atomic(uint64_t) keep_bytes;
+    _Atomic(uint64_t) keep_bytes, keep_from;
     struct audit_handler handler;
     void *handler_arg;
     struct audit_key *key;

@@ -150,6 +150,9 @@ static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct la
     lapse_result result = audit_catalog_next(&writer->db->catalog, first, &segment, error);
     if (!lapse_is_ok(result) || !segment.is_closed || segment.first != first)
         return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
+    const uint64_t keep_from = audit->keep_from;
+    if (keep_from != 0 && audit_db_last(writer->db, segment.first) >= keep_from)
+        return result;
     result = time_of_last(writer->db, segment.first, &time_ms, error);
     bool too_many = keep_bytes > 0 && audit_db_bytes(writer->db) > keep_bytes;
     if (!lapse_is_ok(result) || (!too_many && !is_too_old(audit, time_ms)))

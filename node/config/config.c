@@ -127,10 +127,11 @@ const struct setting settings[] = {
      .help = "Disk space that the audit database sets aside, so that it can still write when the disk fills up; the "
              "disk counts as full once this reserve is used"},
     {"audit", "keep-days", .fallback = "0", NUMBER(0, 36500, audit_keep_days), .live = true,
-     .help = "Days to retain audit records on this node; 0 retains all. Records are deleted in batches of 65536, so "
-             "archive them first"},
+     .help = "Days to retain audit records on this node; 0 retains all. Records are deleted in batches of 65536"},
     {"audit", "keep-bytes", .fallback = "0", SIZE(0, 16384 * GIB, audit_keep_bytes), .live = true,
      .help = "Maximum total size of audit records, above which the oldest are deleted; 0 means no limit"},
+    {"audit", "require-backup", .fallback = "yes", .parse = setting_switch, MEMBER(audit_requires_backup), .live = true,
+     .help = "Whether keep-days and keep-bytes delete only records that `lapse audit backup --confirm` has confirmed"},
 
     {"refusals", "keep-days", .fallback = "30", NUMBER(1, 366, refusals_keep_days), .live = true,
      .help = "Days for which `lapse why` can explain a refusal after its last occurrence"},

@@ -66,6 +66,7 @@ struct config {
     uint64_t audit_reserve_bytes; /* Disk space that is released when the disk is full; 0 for none. Default 16MiB. */
     uint32_t audit_keep_days;     /* Retention of audit records by age. The default, 0, sets no limit. */
     uint64_t audit_keep_bytes;    /* Retention of audit records by total size. The default, 0, sets no limit. */
+    bool audit_requires_backup;   /* Retention applies only to records in a confirmed backup. Default true. */
     /* [refusals] */
     uint32_t refusals_keep_days; /* Retention of recorded refusals. Default 30. */
     /* [log] */

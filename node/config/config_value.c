@@ -55,6 +55,8 @@ void setting_format(const struct setting *setting, const struct config *config, 
     value[0] = '\0';
     if (setting->parse == setting_text)
         memcpy(value, member, setting->size);
+    else if (setting->parse == setting_switch)
+        (void)snprintf(value, SETTING_VALUE_SIZE, "%s", *(const bool *)member ? "yes" : "no");
     else if (setting->parse == setting_word)
         (void)snprintf(value, SETTING_VALUE_SIZE, "%s", setting->words[number]);
     else if (setting->parse == setting_bytes)

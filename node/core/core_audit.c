@@ -5,10 +5,14 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "node/audit/audit.h"
 #include "node/shared/metrics.h"
 
 struct core_audit {
+    /* The latest confirmed audit backup has the records up to `backed_up`. It counts until `backup_expiry_us`. */
+    uint64_t backed_up;
+    int64_t backup_expiry_us;
     struct audit *audit; /* NULL once closed. */
     struct audit_status seen;
     uint32_t stalled_checks; /* Consecutive checks at which the writer had made no progress. */
@@ -52,6 +56,9 @@ static struct audit_position place_of(const struct store *store)
 /* Number of checks without progress after which the audit's writer counts as stalled. There are ten checks per second,
  * and the writer needs at most a few seconds to close a segment. */
 #define STALLED_CHECKS_MAX 200u
+/* Time for which the confirmation of an audit backup permits deletion. It is short, so that deletion stops when the
+ * backup is damaged or can no longer be copied. */
+#define BACKUP_VALID_US (INT64_C(3600) * 1000 * 1000)
 #define DAY_MS (INT64_C(24) * 3600 * 1000)
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
@@ -64,6 +71,7 @@ lapse_result core_audit_open(struct core *core, const struct store *store, struc
                                     .reserve_bytes = core->config.audit_reserve_bytes,
                                     .keep_ms = core->config.audit_keep_days * DAY_MS,
                                     .keep_bytes = core->config.audit_keep_bytes,
+                                    .keep_from = core->config.audit_requires_backup ? 1 : 0,
                                     .cache_bytes = core_memory_part(core)};
     struct audit *audit = NULL;
     if (store != NULL)
@@ -76,8 +84,22 @@ lapse_result core_audit_open(struct core *core, const struct store *store, struc
     return lapse_ok();
 }
 
+void core_audit_housekeep(struct core *core)
+{
+    const struct core_audit *audit = core->audit;
+    const uint64_t backed_up = clock_boot_us() < audit->backup_expiry_us ? audit->backed_up : 0;
+    audit_set_keep_from(audit->audit, core->config.audit_requires_backup ? backed_up + 1 : 0);
+}
+
+void core_audit_set_backed_up(struct core *core, uint64_t revision)
+{
+    core->audit->backed_up = revision;
+    core->audit->backup_expiry_us = clock_boot_us() + BACKUP_VALID_US;
+}
+
 void core_audit_reload(struct core *core)
 {
+    core_audit_housekeep(core); /* A new retention limit must not apply before a new audit.require-backup. */
     audit_set_keep(core->audit->audit, core->config.audit_keep_days * DAY_MS, core->config.audit_keep_bytes);
 }
 

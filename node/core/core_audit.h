@@ -8,6 +8,10 @@
 lapse_result core_audit_open(struct core *core, const struct store *store, struct lapse_error *error) LAPSE_MUST_USE;
 /* Applies the configured retention of records after a reload. */
 void core_audit_reload(struct core *core);
+/* Lets retention delete the records up to `revision`, because they are in a confirmed backup. */
+void core_audit_set_backed_up(struct core *core, uint64_t revision);
+/* Passes the latest confirmation, or its expiry, to the audit. */
+void core_audit_housekeep(struct core *core);
 /* Stops the audit's threads. No entry may be applied afterwards. */
 void core_audit_close(struct core *core);
 void core_audit_free(struct core *core);

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "base/wire.h"
+#include "node/core/core_audit.h"
 #include "node/core/core_internal.h"
 #include "node/shared/metrics.h"
 #include "node/shared/side_file.h"
@@ -178,20 +179,39 @@ void core_backup_read(struct core_call *call)
     serve_waiting_call(backup);
 }
 
+static lapse_result confirm_state_backup(struct core_call *call)
+{
+    struct core_backup *backup = call->core->backup;
+    if (call->confirmed.time_ms > call->time_ms)
+        return lapse_fail(&call->error, LAPSE_INVALID_ARGUMENT,
+                          "invalid time_ms: the time of the backup is in the future");
+    if (call->confirmed.time_ms > backup->kept_ms)
+        backup->kept_ms = call->confirmed.time_ms;
+    metric_set(METRIC_LAST_BACKUP_S, backup->kept_ms / 1000);
+    return lapse_ok();
+}
+
+static lapse_result confirm_audit_backup(struct core_call *call)
+{
+    const struct store *store = replica_store(call->core->replica);
+    if (call->confirmed.audit_epoch != store_epoch(store) || call->confirmed.audit_revision > store_revision(store))
+        return lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
+                          "the audit backup belongs to another epoch, or has records that this node lacks; run `lapse "
+                          "audit backup` again");
+    core_audit_set_backed_up(call->core, call->confirmed.audit_revision);
+    metric_set(METRIC_LAST_AUDIT_BACKUP_S, call->time_ms / 1000);
+    return lapse_ok();
+}
+
 void core_backup_confirm(struct core_call *call)
 {
     const lapse_v1_ConfirmBackupResponse message = {.recorded = true};
-    struct core_backup *backup = call->core->backup;
     if (!is_operator(call))
         return;
-    if (call->kept_ms > call->time_ms) {
-        core_call_refuse(call, LAPSE_INVALID_ARGUMENT, "invalid time_ms: the time of the backup is in the future");
-        return;
-    }
-    if (call->kept_ms > backup->kept_ms)
-        backup->kept_ms = call->kept_ms;
-    metric_set(METRIC_LAST_BACKUP_S, backup->kept_ms / 1000);
-    core_call_finish(call, proto_encode(lapse_v1_ConfirmBackupResponse_fields, &message, &call->response));
+    if (lapse_is_ok(call->confirmed.audit_epoch != 0 ? confirm_audit_backup(call) : confirm_state_backup(call)))
+        core_call_finish(call, proto_encode(lapse_v1_ConfirmBackupResponse_fields, &message, &call->response));
+    else
+        core_call_answer(call);
 }
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */

@@ -60,7 +60,7 @@ enum core_op {
     CORE_AUDIT_OPEN,     /* -> `revision`, `epoch`, `time_ms`, and `roles` to authorize reads; linearizable */
     CORE_BACKUP,         /* Starts a backup -> BackupChunk; linearizable */
     CORE_BACKUP_READ,    /* `backup` -> BackupChunk, without data if none is ready yet */
-    CORE_BACKUP_CONFIRM, /* `kept_ms` -> ConfirmBackupResponse */
+    CORE_BACKUP_CONFIRM, /* `confirmed` -> ConfirmBackupResponse */
     CORE_SCAN,           /* `scan` -> snapshot_grant messages, one WatchResponse each, length-prefixed */
     /* `scan` -> length-prefixed snapshot_lock messages, each valid as a SubscribeResponse and as a WatchResponse */
     CORE_SCAN_LOCKS,
@@ -123,6 +123,12 @@ struct core_backup_cursor {
     uint64_t id, offset;
 };
 
+/* The fields of a ConfirmBackupRequest. */
+struct core_backup_confirmation {
+    int64_t time_ms;
+    uint64_t audit_epoch, audit_revision;
+};
+
 struct core_explain {
     /* The access to explain. Without a resource, the query covers all refusals of the subject. */
     struct grant_query query;
@@ -173,11 +179,11 @@ struct core_call {
         struct core_node node; /* TRANSFER, ADD_NODE, REMOVE_NODE */
         struct core_find find;
         struct core_upgrade upgrade;
-        struct core_ending ending;           /* END_SESSION */
-        struct core_backup_cursor backup;    /* BACKUP_READ */
-        int64_t kept_ms;                     /* BACKUP_CONFIRM: the cluster time of the backup. */
-        struct core_login_facts login_facts; /* LOG_IN */
-        struct slice issuer;                 /* TRY_ISSUER: the encoded issuer. */
+        struct core_ending ending;                 /* END_SESSION */
+        struct core_backup_cursor backup;          /* BACKUP_READ */
+        struct core_backup_confirmation confirmed; /* BACKUP_CONFIRM */
+        struct core_login_facts login_facts;       /* LOG_IN */
+        struct slice issuer;                       /* TRY_ISSUER: the encoded issuer. */
         /* Runs on the core loop, must take at most a millisecond, and may set `error`. */
         void (*read_store)(struct core_call *call, const struct store *store);
     };

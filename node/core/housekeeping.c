@@ -208,6 +208,7 @@ static void on_housekeeping(uv_timer_t *timer)
     core_uses_housekeep(core);
     core_clock_housekeep(core);
     core_backup_housekeep(core);
+    core_audit_housekeep(core);
     core_directory_housekeep(core);
     core_join_housekeep(core);
     check_quorum(core);

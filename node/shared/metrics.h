@@ -150,6 +150,8 @@
       "Time until the first certificate of a connected client expires; 0 if there are no clients")                     \
     X(METRIC_LAST_BACKUP_S, gauge, "lapse_last_backup_timestamp_seconds",                                              \
       "Unix time of the newest confirmed backup; 0 if this node has no record of a backup")                            \
+    X(METRIC_LAST_AUDIT_BACKUP_S, gauge, "lapse_last_audit_backup_timestamp_seconds",                                  \
+      "Unix time at which a copy of the audit backup was last confirmed; 0 if none was since the node started")        \
     X(METRIC_CLOCK_FAULTS, counter, "lapse_clock_faults_total",                                                        \
       "Number of times that the wall clocks of two nodes differed by more than the limit")                             \
     X(METRIC_TIME_UNVERIFIED, gauge, "lapse_cluster_time_unverified",                                                  \

@@ -106,7 +106,7 @@ install_cluster() {
   refused 'does not exist' in_plan <<<'rm ../lapse-*.tar.gz; ./run.sh'
   say "archive.md: Install a cluster"
   in_plan <<<"cd; mv intact ${archive##*/}; $plan" | tee "$work/printed"
-  on_machine backup <<<'lapsed inspect /var/lib/lapse-backup/*' >/dev/null
+  on_machine backup <<<'lapsed inspect /var/lib/lapse-backup/lapse-*' >/dev/null
 }
 
 revoke_session() {

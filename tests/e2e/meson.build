@@ -52,13 +52,13 @@ e2e_tests = e2e_long + [
   'apply', 'migration', 'preview_releases', 'no_match', 'plan', 'admin_roles', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'remaining_access', 'evaluation', 'offboard',
   'certificates', 'incidents', 'provenance', 'policies', 'policy_changes', 'partial_results', 'extend', 'insider', 'verify', 'evidence', 'report', 'probe_results', 'use', 'who', 'governance_calls', 'messages', 'why',
   'cluster_check', 'intermediate_ca', 'movers', 'responsible', 'login_failover', 'login_renewal', 'login_tutorial', 'rejected_certificates', 'after_backup', 'json', 'console', 'console_company', 'console_connect', 'standing']
-e2e_tests += ['availability', 'drivers', 'plan_addresses', 'postgres_setups', 'probe_evidence']
+e2e_tests += ['audit_backup', 'availability', 'drivers', 'plan_addresses', 'postgres_setups', 'probe_evidence']
 e2e_folders = {
   'governance': ['agents', 'apply', 'approvals', 'break_glass', 'eligibility', 'evaluation', 'extend', 'governance_calls', 'insider', 'lock_guarantee', 'locks', 'migration', 'no_match',
     'offboard', 'policies', 'policy_changes', 'admin_roles', 'provenance', 'remaining_access', 'review', 'tokens'],
   'databases': ['connect', 'drivers', 'offers', 'postgres_setups', 'probe_databases', 'provisioner', 'provisioner_mariadb', 'provisioner_program', 'proxy', 'proxy_attacks', 'proxy_outage', 'proxy_proof', 'proxy_recovery', 'standing', 'tutorial'],
   'login': ['after_backup', 'cluster_check', 'console_company', 'console_connect', 'intermediate_ca', 'login', 'login_failover', 'login_renewal', 'login_tutorial', 'movers', 'partial_results', 'rejected_certificates', 'responsible'],
-  'records': ['audit', 'probe_results', 'evidence', 'report', 'use', 'verify', 'webhooks', 'who'],
+  'records': ['audit', 'audit_backup', 'probe_results', 'evidence', 'report', 'use', 'verify', 'webhooks', 'who'],
 }
 # These tests run without sanitizers, because other sanitized tests cover the same code. The simulator and the store's unit tests cover
 # authorization. Tests that use faketime are also listed, because both faketime and the sanitizers must be the first library loaded.

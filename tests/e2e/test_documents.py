@@ -316,8 +316,6 @@ class DocumentsTest(unittest.TestCase):
             "1 in force",
             harness.run(harness.LAPSED, *reader.take("lapsed inspect").split()[1:], cwd=reader.work).stdout,
         )
-        reader.does("lapse audit export", "auditor")
-        self.assertIn("db/prod/orders", (reader.work / "since.jsonl").read_text())
         reader.commands.append(next(documents.commands(documents.block("docs/operations/upgrade.md", "--dry-run"))))
         self.assertIn("feature level 2", reader.does("lapse cluster upgrade"))
         reader.is_through()

@@ -23,7 +23,7 @@ const char *audit_archive_name(uint64_t first, uint64_t last, char name[AUDIT_AR
 
 static int is_archive(const struct dirent *entry)
 {
-    return fnmatch(PATTERN, entry->d_name, 0) == 0;
+    return fnmatch(PATTERN, entry->d_name, 0) == 0 || strcmp(entry->d_name, AUDIT_ARCHIVE_LATEST) == 0;
 }
 
 /* --- Directories -------------------------------------------------------------------------------------------------- */
@@ -43,7 +43,7 @@ static const char *path_of(const struct directory *directory, int i, char path[P
 static lapse_result directory_open(struct directory *directory, const char *path, struct lapse_error *error)
 {
     directory->path = path;
-    /* versionsort orders numbers of any length. */
+    /* versionsort orders numbers of any length, and puts AUDIT_ARCHIVE_LATEST last. */
     directory->n = scandir(path, &directory->files, is_archive, versionsort);
     if (directory->n < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", path, strerror(errno));
@@ -133,6 +133,39 @@ lapse_result audit_archive_read(struct audit_verify *verify, const char *path, s
     if (!lapse_is_ok(result))
         return result;
     result = read_files(verify, &directory, 0, directory.n, error);
+    directory_close(&directory);
+    return result;
+}
+
+/* Checks that the names of the first `n` files are consecutive ranges. */
+static lapse_result check_names(const struct directory *directory, int n, struct lapse_error *error)
+{
+    for (int i = 1; i < n; i++) {
+        const uint64_t next = strtoull(strchr(directory->files[i - 1]->d_name, '-') + 1, NULL, 10) + 1;
+        if (strtoull(directory->files[i]->d_name, NULL, 10) != next)
+            return lapse_fail(error, LAPSE_DATA_LOSS,
+                              "%s lacks the file that starts with record %" PRIu64 "; restore it from a copy",
+                              directory->path, next);
+    }
+    return lapse_ok();
+}
+
+lapse_result audit_archive_read_full_files(struct audit_verify *verify, const char *path, bool is_last_only,
+                                           uint64_t *first, struct lapse_error *error)
+{
+    struct directory directory;
+    lapse_result result = directory_open(&directory, path, error);
+    if (!lapse_is_ok(result))
+        return result;
+    const int n = directory.n - (strcmp(directory.files[directory.n - 1]->d_name, AUDIT_ARCHIVE_LATEST) == 0);
+    if (n == 0)
+        result = lapse_fail(error, LAPSE_NOT_FOUND, "%s contains no full file", path);
+    else if (is_last_only)
+        result = check_names(&directory, n, error);
+    if (lapse_is_ok(result))
+        result = read_files(verify, &directory, is_last_only ? n - 1 : 0, n, error);
+    if (lapse_is_ok(result))
+        *first = strtoull(directory.files[0]->d_name, NULL, 10);
     directory_close(&directory);
     return result;
 }

@@ -3,6 +3,7 @@
  *
  *   000000000001-000000065536.jsonl.gz
  *   000000065537-000000131072.jsonl.gz      each file continues the previous one
+ *   latest.jsonl.gz                         optional: the later records, which do not fill a file yet
  *
  * The file names determine only the reading order. The headers and hashes establish what the files contain. */
 #ifndef LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_ARCHIVE_H
@@ -11,6 +12,7 @@
 #include "client/audit/auditor/audit_verify.h"
 
 #define AUDIT_ARCHIVE_NAME_SIZE 64
+#define AUDIT_ARCHIVE_LATEST "latest.jsonl.gz"
 
 /* Writes the file name for the revisions from `first` to `last`, and returns `name`. */
 const char *audit_archive_name(uint64_t first, uint64_t last, char name[AUDIT_ARCHIVE_NAME_SIZE]);
@@ -20,6 +22,12 @@ const char *audit_archive_name(uint64_t first, uint64_t last, char name[AUDIT_AR
  * archive file. */
 lapse_result audit_archive_read(struct audit_verify *verify, const char *path,
                                 struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Like audit_archive_read for a directory, but omits AUDIT_ARCHIVE_LATEST. Sets `*first` to the archive's first
+ * revision according to the file names. With `is_last_only`, it reads only the last file, and returns DATA_LOSS if the
+ * names have a gap. */
+lapse_result audit_archive_read_full_files(struct audit_verify *verify, const char *path, bool is_last_only,
+                                           uint64_t *first, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* A period within an archive. */
 struct audit_span {

@@ -1,4 +1,5 @@
 /* lapse audit archive: stores records for years, in files that can each be verified separately.
+ * lapse audit backup: maintains one such archive per epoch, with the latest records and the nodes' keys.
  *
  *   existing files --verified--> next records --written to a temporary file, synced, read back--> renamed --> ...
  *
@@ -7,9 +8,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 #include <zlib.h>
 
@@ -30,6 +33,8 @@
 _Static_assert(LIMIT_AUDIT_SEGMENT == 65536, "the default of --records, below");
 
 #define PATH_SIZE 4096
+/* `lapse audit backup` runs every few minutes, so it verifies all files only at this interval. */
+#define VERIFY_INTERVAL_S (24 * 3600)
 
 struct archiving {
     struct cli *cli;
@@ -39,16 +44,31 @@ struct archiving {
     struct audit_source source;  /* Provides the nodes' public keys for verifying signatures. */
     struct audit_verify *verify; /* Verifies all files in the directory. */
     struct audit_verdict verdict;
-    uint64_t written;
+    uint64_t first;   /* First revision in the existing full files; 0 if there are none. */
+    uint64_t written; /* Number of new files. */
 };
 
 /* ---- The directory */
 
+static lapse_result create_directory(const char *path, struct lapse_error *error)
+{
+    if (mkdir(path, 0750) != 0 && errno != EEXIST)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot create %s: %s", path, strerror(errno));
+    return lapse_ok();
+}
+
+static const char *path_of(const struct archiving *archiving, const char *name, char path[PATH_SIZE])
+{
+    (void)snprintf(path, PATH_SIZE, "%s/%s", archiving->directory, name);
+    return path;
+}
+
 static lapse_result open_directory(struct archiving *archiving, struct lapse_error *error)
 {
     const char *directory = archiving->directory;
-    if (mkdir(directory, 0750) != 0 && errno != EEXIST)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot create %s: %s", directory, strerror(errno));
+    lapse_result result = create_directory(directory, error);
+    if (!lapse_is_ok(result))
+        return result;
     archiving->fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (archiving->fd < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot open %s: %s", directory, strerror(errno));
@@ -58,14 +78,14 @@ static lapse_result open_directory(struct archiving *archiving, struct lapse_err
     return lapse_ok();
 }
 
-/* Verifies the whole archive on each run, so that a damaged file is found while the cluster may still have its
- * records. */
-static lapse_result verify_existing(struct archiving *archiving, struct lapse_error *error)
+/* Verifies the full files again, so that a damaged file is found while the cluster may still have its records. */
+static lapse_result verify_existing(struct archiving *archiving, bool is_last_only, struct lapse_error *error)
 {
     const struct lapse_signed_head *head = &archiving->newest.head;
     archiving->verify = audit_verify_new(archiving->source.keys, NULL, NULL);
     audit_verify_expect_cluster(archiving->verify, head->cluster, head->epoch);
-    lapse_result result = audit_archive_read(archiving->verify, archiving->directory, error);
+    lapse_result result =
+        audit_archive_read_full_files(archiving->verify, archiving->directory, is_last_only, &archiving->first, error);
     if (result.code == LAPSE_NOT_FOUND)
         return lapse_ok();
     if (lapse_is_ok(result))
@@ -126,12 +146,12 @@ static lapse_result write_records(struct archiving *archiving, int fd, uint64_t 
 
 /* Writes one file. It is renamed only after it has been read back and verified, so a file with an archive name is
  * complete. */
-static lapse_result write_file(struct archiving *archiving, uint64_t from, uint64_t to, struct lapse_error *error)
+static lapse_result write_file(struct archiving *archiving, const char *name, uint64_t from, uint64_t to,
+                               struct lapse_error *error)
 {
-    char name[AUDIT_ARCHIVE_NAME_SIZE], path[PATH_SIZE], fresh[PATH_SIZE];
-    audit_archive_name(from, to, name);
-    (void)snprintf(path, sizeof path, "%s/%s", archiving->directory, name);
-    (void)snprintf(fresh, sizeof fresh, "%s/unfinished", archiving->directory);
+    char path[PATH_SIZE], fresh[PATH_SIZE], latest[PATH_SIZE];
+    path_of(archiving, name, path);
+    path_of(archiving, "unfinished", fresh);
     int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0640);
     if (fd < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot write %s: %s", fresh, strerror(errno));
@@ -140,6 +160,9 @@ static lapse_result write_file(struct archiving *archiving, uint64_t from, uint6
         result = audit_archive_read(archiving->verify, fresh, error);
     if (lapse_is_ok(result))
         result = audit_verify_end(archiving->verify, &archiving->verdict, error);
+    /* A full file includes the latest records. They are removed first, so that the files never overlap. */
+    if (lapse_is_ok(result) && strcmp(name, AUDIT_ARCHIVE_LATEST) != 0)
+        (void)unlink(path_of(archiving, AUDIT_ARCHIVE_LATEST, latest));
     if (lapse_is_ok(result) && !replace_file_commit(fd, fresh, path))
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
     (void)close(fd); /* The file has been synced, so an error from close can be ignored. */
@@ -175,15 +198,14 @@ static lapse_result find_begin(const struct archiving *archiving, uint64_t *from
     return result;
 }
 
-/* Writes all complete files up to --before. Each file ends at a boundary of the nodes' audit segments, even if the
+/* Writes all full files up to `before_ms`. Each file ends at a boundary of the nodes' audit segments, even if the
  * first file starts within a segment. */
-static lapse_result write_due(struct archiving *archiving, struct lapse_error *error)
+static lapse_result write_due(struct archiving *archiving, int64_t before_ms, struct lapse_error *error)
 {
     static const struct lapse_audit_callbacks callbacks = {read_record_time, NULL};
     struct cli *cli = archiving->cli;
     const struct lapse_signed_head *newest = &archiving->newest.head;
     const uint64_t records = (uint64_t)cli_number(cli, "records");
-    int64_t before_ms = cli_number(cli, "before");
     before_ms = before_ms < 0 ? newest->time_ms + before_ms : before_ms == 0 ? INT64_MAX : before_ms;
     uint64_t from = 0;
     lapse_result result = find_begin(archiving, &from, error);
@@ -198,13 +220,12 @@ static lapse_result write_due(struct archiving *archiving, struct lapse_error *e
         if (lapse_is_ok(result) && last_ms >= before_ms)
             break;
         if (lapse_is_ok(result))
-            result = write_file(archiving, from, to, error);
+            result = write_file(archiving, audit_archive_name(from, to, name), from, to, error);
         if (!lapse_is_ok(result))
             break;
         archiving->written++;
         if (cli_output(cli) != CLI_JSON)
-            fprintf(cli->out, "%s  up to %s\n", audit_archive_name(from, to, name),
-                    audit_clock(archiving->verdict.last_ms, clock));
+            fprintf(cli->out, "%s  up to %s\n", name, audit_clock(archiving->verdict.last_ms, clock));
         fflush(cli->out);
         from = to + 1;
     }
@@ -234,6 +255,15 @@ static void print_outcome(const struct archiving *archiving)
                 v->last, audit_clock(v->last_ms, clock));
 }
 
+static void close_archive(struct archiving *archiving)
+{
+    audit_verify_free(archiving->verify);
+    record_flags_free(&archiving->source);
+    lapse_audit_head_free(&archiving->newest);
+    if (archiving->fd >= 0)
+        (void)close(archiving->fd);
+}
+
 static int cmd_audit_archive(struct cli *cli)
 {
     struct archiving archiving = {.cli = cli, .directory = cli_text(cli, "out"), .fd = -1};
@@ -248,21 +278,191 @@ static int cmd_audit_archive(struct cli *cli)
     if (lapse_is_ok(result) && archiving.source.keys == NULL)
         archiving.source.keys = audit_keys_of_nodes(&archiving.newest);
     if (lapse_is_ok(result))
-        result = verify_existing(&archiving, &error);
+        result = verify_existing(&archiving, false, &error);
     if (lapse_is_ok(result))
-        result = write_due(&archiving, &error);
+        result = write_due(&archiving, cli_number(cli, "before"), &error);
     if (lapse_is_ok(result))
         print_outcome(&archiving);
-    audit_verify_free(archiving.verify);
-    record_flags_free(&archiving.source);
-    lapse_audit_head_free(&archiving.newest);
-    if (archiving.fd >= 0)
-        (void)close(archiving.fd);
+    close_archive(&archiving);
     return lapse_is_ok(result) ? CLI_OK : cli_fail_records(&error);
+}
+
+/* --- lapse audit backup ------------------------------------------------------------------------------------------- */
+
+/* Loads the directory `keys` of the archive, after adding a file for each new key of a node. A removed node's key is
+ * thus kept for the files that it has signed. */
+static lapse_result update_keys(struct archiving *archiving, struct lapse_error *error)
+{
+    char directory[PATH_SIZE], path[2 * PATH_SIZE], hex[2 * LAPSE_AUDIT_KEY_BYTES + 1];
+    lapse_result result = create_directory(path_of(archiving, "keys", directory), error);
+    for (size_t i = 0; i < archiving->newest.n_keys && lapse_is_ok(result); i++) {
+        const struct lapse_node_key *key = &archiving->newest.keys[i];
+        if (key->public_key.len != LAPSE_AUDIT_KEY_BYTES)
+            continue;
+        slice_to_hex(slice_of(key->public_key.data, key->public_key.len), hex);
+        (void)snprintf(path, sizeof path, "%s/node%" PRIu64 "-%s.json", directory, key->node_id, hex);
+        if (access(path, F_OK) == 0)
+            continue;
+        json_t *line = audit_key_line(key);
+        char *text = json_dumps(line, JSON_COMPACT), *content = NULL;
+        CHECK(text != NULL && asprintf(&content, "%s\n", text) > 0);
+        result = replace_file(path, slice_str(content), (struct replace_options){.mode = 0640}, error);
+        free(content);
+        free(text);
+        json_decref(line);
+    }
+    archiving->source.keys = audit_keys_new();
+    return lapse_is_ok(result) ? audit_keys_load(archiving->source.keys, directory, error) : result;
+}
+
+/* Verifies all full files if the file `verified` is older than VERIFY_INTERVAL_S, and otherwise the last one. */
+static lapse_result verify_due(struct archiving *archiving, struct lapse_error *error)
+{
+    char path[PATH_SIZE];
+    struct stat stamp;
+    const time_t now = time(NULL);
+    const bool is_recent = stat(path_of(archiving, "verified", path), &stamp) == 0 && stamp.st_mtime <= now + 1 &&
+                           now - stamp.st_mtime < VERIFY_INTERVAL_S;
+    lapse_result result = verify_existing(archiving, is_recent, error);
+    if (!lapse_is_ok(result) || is_recent)
+        return result;
+    return replace_file(path, slice_str(""), (struct replace_options){.mode = 0640}, error);
+}
+
+/* Reads the latest records into `verify`, and checks that the cluster's history contains the last record that it has
+ * read. Evidence is thus never overwritten with a different history. */
+static lapse_result check_history(const struct archiving *archiving, struct audit_verify *verify,
+                                  struct audit_verdict *verdict, struct lapse_error *error)
+{
+    char path[PATH_SIZE];
+    uint8_t saved[LAPSE_AUDIT_HASH_BYTES], current[LAPSE_AUDIT_HASH_BYTES];
+    const struct cli *cli = archiving->cli;
+    lapse_result result = lapse_ok();
+    if (access(path_of(archiving, AUDIT_ARCHIVE_LATEST, path), F_OK) == 0)
+        result = audit_archive_read(verify, path, error);
+    else if (verdict->records == 0)
+        return result;
+    if (lapse_is_ok(result))
+        result = audit_verify_end(verify, verdict, error);
+    if (lapse_is_ok(result))
+        result = audit_source_behind(verify, &archiving->newest.head, error);
+    if (lapse_is_ok(result))
+        result =
+            record_source_previous(cli->client, cli->timeout_ms, audit_verify_position(verify, saved), current, error);
+    if (lapse_is_ok(result) && memcmp(saved, current, sizeof saved) != 0)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 " in %s differs from the cluster's; keep the directory as evidence, and "
+                          "find out why the cluster's history has changed",
+                          verdict->last, archiving->directory);
+    return result;
+}
+
+static lapse_result write_backup(struct archiving *archiving, struct lapse_error *error)
+{
+    struct audit_verify *verify = audit_verify_new(archiving->source.keys, NULL, NULL);
+    struct audit_verdict verdict = {0};
+    const uint64_t newest = archiving->newest.head.revision;
+    uint64_t from = 0;
+    lapse_result result = check_history(archiving, verify, &verdict, error);
+    audit_verify_free(verify);
+    if (lapse_is_ok(result))
+        result = write_due(archiving, 0, error);
+    if (lapse_is_ok(result))
+        result = find_begin(archiving, &from, error);
+    if (lapse_is_ok(result) && from <= newest)
+        result = write_file(archiving, AUDIT_ARCHIVE_LATEST, from, newest, error);
+    if (archiving->first != 0)
+        archiving->verdict.first = archiving->first; /* The verification may have started at the last full file. */
+    if (lapse_is_ok(result))
+        print_outcome(archiving);
+    return result;
+}
+
+/* Confirms the full files, which end with `revision`, to one node, unless that node has older records than they do. */
+static lapse_result confirm_to_node(const struct archiving *archiving, const char *endpoint, uint64_t revision,
+                                    struct lapse_error *error)
+{
+    const uint32_t timeout_ms = archiving->cli->timeout_ms;
+    const struct lapse_client_options options = cli_node_options(archiving->cli, endpoint);
+    const struct lapse_confirm_backup_args args = {.audit_epoch = archiving->newest.head.epoch,
+                                                   .audit_revision = revision};
+    struct lapse_backup_confirmation confirmation;
+    struct lapse_client *client = NULL;
+    struct record_range kept = {0};
+    lapse_result result = lapse_client_new(&options, &client, error);
+    if (lapse_is_ok(result))
+        result = record_source_first(client, timeout_ms, &kept, error);
+    if (lapse_is_ok(result) && kept.first < archiving->first)
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                            "the node's oldest record is %" PRIu64 ", but %s starts with %" PRIu64
+                            "; restore the missing files, or move the directory aside and back up from this node",
+                            kept.first, archiving->directory, archiving->first);
+    if (lapse_is_ok(result))
+        result = lapse_confirm_backup(client, &args, timeout_ms, &confirmation, error);
+    lapse_client_free(client);
+    return result;
+}
+
+/* Confirms the backup to every endpoint, and returns an exit code. */
+static int confirm_backup(struct archiving *archiving)
+{
+    struct lapse_error error;
+    const uint64_t revision = archiving->verdict.records == 0 ? 0 : archiving->verdict.last;
+    lapse_result result = check_history(archiving, archiving->verify, &archiving->verdict, &error);
+    if (lapse_is_ok(result) && archiving->verdict.records == 0)
+        result = lapse_fail(&error, LAPSE_NOT_FOUND, "%s contains no records; run the command without --confirm first",
+                            archiving->directory);
+    if (!lapse_is_ok(result))
+        return cli_fail_records(&error);
+    int code = CLI_OK;
+    char *endpoints = mem_strdup(cli_text(archiving->cli, "endpoints")), *rest = NULL;
+    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest)) {
+        if (lapse_is_ok(confirm_to_node(archiving, one, revision, &error)))
+            continue;
+        fprintf(stderr, "lapse: the backup was not confirmed to %s, which keeps its records: ", one);
+        output_text(stderr, error.message);
+        fputc('\n', stderr);
+        code = CLI_INCOMPLETE;
+    }
+    free(endpoints);
+    return code;
+}
+
+static int cmd_audit_backup(struct cli *cli)
+{
+    char directory[PATH_SIZE / 2];
+    struct archiving archiving = {.cli = cli, .directory = directory, .fd = -1};
+    struct lapse_error error;
+    if (cli_number(cli, "records") == 0)
+        return cli_usage_error(cli, "--records must be at least 1");
+    if (strlen(cli->operands[0]) > sizeof directory / 2)
+        return cli_usage_error(cli, "the name of the directory is too long");
+    lapse_result result = lapse_audit_head(cli->client, NULL, cli->timeout_ms, &archiving.newest, &error);
+    (void)snprintf(directory, sizeof directory, "%s/epoch-%" PRIu64, cli->operands[0], archiving.newest.head.epoch);
+    if (lapse_is_ok(result))
+        result = create_directory(cli->operands[0], &error);
+    if (lapse_is_ok(result))
+        result = open_directory(&archiving, &error);
+    if (lapse_is_ok(result))
+        result = update_keys(&archiving, &error);
+    if (lapse_is_ok(result))
+        result = verify_due(&archiving, &error);
+    if (lapse_is_ok(result) && !cli_given(cli, "confirm"))
+        result = write_backup(&archiving, &error);
+    int code = lapse_is_ok(result) ? CLI_OK : cli_fail_records(&error);
+    if (code == CLI_OK && cli_given(cli, "confirm"))
+        code = confirm_backup(&archiving);
+    close_archive(&archiving);
+    return code;
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
+/* clang-format off */
+#define RECORDS_FLAG \
+    {.name = "records", .value = "N", .kind = CLI_NUMBER, .fallback = "65536", \
+     .help = "the number of records per file; use fewer for a cluster with little activity"}
+/* clang-format on */
 static const struct cli_flag audit_archive_flags[] = {
     {
         .name = "out",
@@ -277,13 +477,7 @@ static const struct cli_flag audit_archive_flags[] = {
         .kind = CLI_TIME_PAST,
         .help = "write only files whose records are all older than this time (default: every full file)",
     },
-    {
-        .name = "records",
-        .value = "N",
-        .kind = CLI_NUMBER,
-        .fallback = "65536",
-        .help = "the number of records per file; use fewer for a cluster with little activity",
-    },
+    RECORDS_FLAG,
     KEYS_FLAG,
     END,
 };
@@ -308,5 +502,40 @@ const struct cli_command command_audit_archive = {
     .flags = audit_archive_flags,
     .examples = audit_archive_examples,
     .run = cmd_audit_archive,
+    .remote = true,
+};
+
+static const struct cli_flag audit_backup_flags[] = {
+    {
+        .name = "confirm",
+        .kind = CLI_SWITCH,
+        .help = "add no records, but verify DIR and confirm to each node in --endpoints that you have copied it",
+    },
+    RECORDS_FLAG,
+    END,
+};
+EXAMPLES(audit_backup_examples) = {
+    {
+        .what = "every few minutes, back up the audit log, copy the backup, and confirm the copy",
+        .text = "lapse audit backup audit && cp -r audit copy && lapse audit backup audit --confirm",
+        .as = OPERATOR,
+    },
+    NO_EXAMPLES,
+};
+const struct cli_command command_audit_backup = {
+    .name = "audit backup",
+    .operands = "DIR",
+    .operands_min = 1,
+    .operands_max = 1,
+    .summary = "back up all audit records, so that the nodes may delete old ones",
+    .details = "Updates the archive DIR/epoch-N, as `lapse audit archive` does. The records that do not fill a file "
+               "yet are written to latest.jsonl.gz, and the nodes' public keys to keys/. A restore starts a new "
+               "directory. All files are verified once a day, and the newest ones in every run.\n\n"
+               "Copy DIR to another site, and then run the command with --confirm. For the next hour, the nodes apply "
+               "audit.keep-days and audit.keep-bytes to the records in the full files. --confirm requires the operator "
+               "role, and exits with code 9 if a node did not receive the confirmation.",
+    .flags = audit_backup_flags,
+    .examples = audit_backup_examples,
+    .run = cmd_audit_backup,
     .remote = true,
 };

@@ -229,7 +229,7 @@ static void print_backup(struct cli *cli, const struct backup *backup)
 /* Confirms the backup to a node, and returns an exit code. The backup is valid even if this fails. */
 static int confirm_backup(struct cli *cli, const struct backup *backup)
 {
-    const struct lapse_confirm_backup_args args = {backup->whole.time_ms};
+    const struct lapse_confirm_backup_args args = {.time_ms = backup->whole.time_ms};
     struct lapse_backup_confirmation confirmation;
     struct lapse_error error;
     if (lapse_is_ok(lapse_confirm_backup(cli->client, &args, cli->timeout_ms, &confirmation, &error)))
@@ -321,7 +321,7 @@ const struct cli_command command_cluster_backup = {
                "the nodes do not record it. If the file is complete but no node could record the backup, the exit "
                "code is 9.\n\n"
                "The backup contains all grants, policies and names, so protect it like the nodes' disks. It contains "
-               "no audit records; use `lapse audit archive` for those. --timeout limits the wait for each part of the "
+               "no audit records; use `lapse audit backup` for those. --timeout limits the wait for each part of the "
                "data. Requires the operator role.",
     .flags = backup_flags,
     .examples = backup_examples,

@@ -100,9 +100,9 @@ install_certificate() {
   cmp -s "$1.pem" "/etc/lapse/$1.pem" || put "$1.pem" "/etc/lapse/$1.pem"
 }
 
-# put FILE TARGET: copies a file atomically.
+# put FILE TARGET [MODE]: copies a file atomically.
 put() {
-  install -m 644 "$1" "$2.new"
+  install -m "${3:-644}" "$1" "$2.new"
   sync "$2.new"
   mv "$2.new" "$2"
 }
@@ -117,11 +117,11 @@ is_ours() {
     die "/etc/lapse/$1 is not from this plan, so nothing was changed; move it away first"
 }
 
-# install_file FILE TARGET: installs a file. Like dpkg, it never overwrites changes that were made on this machine.
+# install_file FILE TARGET [MODE]: installs a file. Like dpkg, it never overwrites changes that were made on this machine.
 install_file() {
   is_new "$1" || return 0
   [ ! -e "$state/$1" ] || [ ! -e "$2" ] || cmp -s "$1" "$2" || cmp -s "$state/$1" "$2" || cmp -s "$state/$1.next" "$2" ||
     die "$2 was changed on this machine, and $part/$1 was changed in the plan; make the two files identical, and try again"
   put "$1" "$state/$1.next"
-  put "$1" "$2"
+  put "$@"
 }

@@ -146,6 +146,7 @@ void audit_node_start(struct audit_world *world, uint32_t i, uint64_t revision)
                                           .segment_records = world->segment_records,
                                           .keep_ms = world->keep_ms,
                                           .keep_bytes = world->keep_bytes,
+                                          .keep_from = world->keep_from,
                                           .start = world->chain.places[revision]};
     CHECK(lapse_is_ok(audit_open(&options, &handler, node, &audit, &error)));
     CHECK(pthread_mutex_lock(&world->lock) == 0);

@@ -48,7 +48,7 @@ struct audit_world {
     int64_t gather_us;
     uint64_t segment_records; /* Records per segment. The value is small, so that most tests span several segments. */
     int64_t keep_ms;
-    uint64_t keep_bytes;
+    uint64_t keep_bytes, keep_from;
 };
 
 struct audit_world *audit_world_new(void);

@@ -539,6 +539,21 @@ Test(audit, records_past_retention_are_removed_and_not_fetched_again)
     audit_world_free(world);
 }
 
+Test(audit, retention_keeps_a_segment_whose_last_record_has_no_backup)
+{
+    struct audit_world *world = world_with(3500);
+    struct audit_node *node = &world->nodes[0];
+    world->keep_ms = world->keep_bytes = 1;
+    world->keep_from = 2000;
+    audit_node_start(world, 0, 0);
+    audit_set_time(node->audit, AUDIT_TIME_MS + 3500 * 1000);
+    audit_node_tell(node, 3500);
+    AUDIT_EVENTUALLY(has_all(node, 3500) && audit_number(node, AUDIT_CATALOG, "SELECT oldest FROM about") > 1);
+    audit_node_stop(node);
+    expect_eq(audit_count(node), 2500);
+    audit_world_free(world);
+}
+
 /* --- a full disk -------------------------------------------------------------------------------------------------- */
 
 static bool mount_small(const char *dir)
