@@ -217,10 +217,13 @@ static lapse_result parse_deny_list(struct tls_identity *identity, struct slice 
                                     struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    for (unsigned number = 1; text.len > 0 && lapse_is_ok(result); number++) {
+    for (unsigned number = 1; text.len > 0; number++) {
         const uint8_t *end = memchr(text.data, '\n', text.len);
         size_t len = end == NULL ? text.len : (size_t)(end - text.data);
-        result = add_denied(identity, trim_line(slice_of(text.data, len)), path, number, error);
+        /* Continue after an invalid line, because update_trust applies the valid ones. */
+        const lapse_result added =
+            add_denied(identity, trim_line(slice_of(text.data, len)), path, number, lapse_is_ok(result) ? error : NULL);
+        result = lapse_is_ok(result) ? added : result;
         len += end != NULL;
         text = slice_of(text.data + len, text.len - len);
     }

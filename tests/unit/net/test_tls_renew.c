@@ -89,11 +89,12 @@ Test(tls_renew, a_missing_key_or_a_damaged_deny_list_delays_no_revocation)
 {
     run_shell("echo spiffe://example.org/user/dev3 >deny");
     expect(lapse_is_ok(renew_identity(TLS_USE_SERVER)));
-    run_shell("rm own.key && echo damaged >deny");
+    run_shell("rm own.key && echo damaged >deny && echo spiffe://example.org/user/dev4 >>deny");
     revoke_file("stolen.pem");
     expect_kept(TLS_USE_SERVER, "own.key");
     expect(is_revoked("stolen"));
     expect(tls_identity_denies(identity, "spiffe://example.org/user/dev3"));
+    expect(tls_identity_denies(identity, "spiffe://example.org/user/dev4"));
 }
 
 Test(tls_renew, a_ca_file_without_the_own_issuer_only_adds_its_revocations)
