@@ -38,6 +38,7 @@ suite console    --all   'build npm'   'The console in Chromium' tests/e2e/pages
 suite login      --all   'build npm'   'Logins with Chromium and two OpenID providers' tests/e2e/login/providers/run.sh
 suite gateway    --all   'root build npm' 'Single sign-on to Prometheus, with oauth2-proxy and Caddy on PATH' tests/e2e/gateway/run.sh
 suite postgres18 --all   'build'       'The database tests on PostgreSQL 18, whose programs must be in PATH' tests/e2e/databases/run_postgres18.sh
+suite vault      --all   'build'       'Unattended renewal of certificates by Vault, which must be in PATH' tests/e2e/test_vault.py
 suite containers --all   'root build'  'The images, Compose and the quickstart under Podman' tests/containers/run.sh
 suite kubernetes --all   'root build'  'The Helm chart on Kubernetes, whose programs must be in PATH' tests/kubernetes/run.sh
 suite site       --all   'build'       'The documentation site builds and its links resolve' scripts/site
