@@ -30,6 +30,8 @@
 #define SILENT_US (3 * SECOND_US)
 #define FORGOTTEN_US (300 * SECOND_US)
 #define FILE_BYTES_MAX 64
+/* The time of a read is an estimate, so a confirmation can appear to be earlier than the backup that it follows. */
+#define TIME_TOLERANCE_MS (60 * 1000)
 
 struct core_backup {
     struct core *core;
@@ -182,7 +184,7 @@ void core_backup_read(struct core_call *call)
 static lapse_result confirm_state_backup(struct core_call *call)
 {
     struct core_backup *backup = call->core->backup;
-    if (call->confirmed.time_ms > call->time_ms)
+    if (call->confirmed.time_ms > call->time_ms + TIME_TOLERANCE_MS)
         return lapse_fail(&call->error, LAPSE_INVALID_ARGUMENT,
                           "invalid time_ms: the time of the backup is in the future");
     if (call->confirmed.time_ms > backup->kept_ms)

@@ -10,7 +10,7 @@ import threading
 import time
 import unittest
 
-from harness import LAPSE, LAPSED, Cluster, eventually, grpc, messages, principal, run
+from harness import LAPSE, LAPSED, Cluster, eventually, grpc, messages, principal, refused, run
 
 # Together, these grants are far larger than a pipe's buffer.
 GRANTS_MIN = 300
@@ -185,6 +185,16 @@ class Backup(unittest.TestCase):
         path = self.cluster.dir / "stolen"
         self.assertIn("only operators", self.cluster.said("auditor", "cluster", "backup", path, code=2))
         self.assertFalse(os.path.exists(path))
+
+    def test_a_confirmation_tolerates_the_uncertainty_of_cluster_time(self):
+        with Cluster(nodes=1) as cluster:
+            node = cluster.nodes[0]
+            now_ms = cluster.status(node).time_ms
+            with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "in the future"):
+                cluster.call("operator", "Cluster", "ConfirmBackup", time_ms=now_ms + 3600 * 1000)
+            self.assertEqual(node.metric(METRIC), 0)
+            cluster.call("operator", "Cluster", "ConfirmBackup", time_ms=now_ms + 5000)
+            self.assertEqual(node.metric(METRIC), (now_ms + 5000) // 1000)
 
 
 if __name__ == "__main__":
