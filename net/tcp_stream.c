@@ -7,7 +7,6 @@
  */
 #include "net/tcp_stream.h"
 
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -17,10 +16,6 @@
 #define INPUT_SIZE (64u * 1024)
 #define STALL_TIMEOUT_MS 10000u
 #define BACKLOG 128
-/* Probes begin well before a NAT gateway or a load balancer drops an idle connection, which some do after 4 minutes. */
-#define KEEPALIVE_IDLE_S 60
-#define KEEPALIVE_INTERVAL_S 10
-#define KEEPALIVE_PROBES 6
 
 enum tcp_state { STATE_OPENING, STATE_OPEN, STATE_CLOSING, STATE_CLOSED };
 
@@ -311,25 +306,6 @@ int tcp_stream_socket(const struct stream *stream)
     uv_os_fd_t fd = -1;
     (void)uv_fileno(&of_stream(stream)->io.handle, &fd);
     return fd;
-}
-
-/* Errors are ignored, because the socket may have been closed already. */
-static void configure_timeouts(int fd, int user_timeout_ms, int idle_s, int interval_s)
-{
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &user_timeout_ms, sizeof user_timeout_ms);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &(int){KEEPALIVE_PROBES}, sizeof(int));
-}
-
-void tcp_socket_allow_backpressure(int fd)
-{
-    configure_timeouts(fd, 0, KEEPALIVE_IDLE_S, KEEPALIVE_INTERVAL_S);
-}
-
-void tcp_socket_set_timeout(int fd, uint16_t timeout_s)
-{
-    configure_timeouts(fd, timeout_s * 1000, timeout_s, 1);
 }
 
 /* --- Addresses ---------------------------------------------------------------------------------------------------- */

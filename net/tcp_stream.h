@@ -33,14 +33,6 @@ lapse_result tcp_adopt(uv_loop_t *loop, int fd, const struct tcp_options *option
 /* Returns the socket, for queries to the kernel. The stream still owns it. */
 int tcp_stream_socket(const struct stream *stream);
 
-/* Lets the peer of a TCP socket leave its input unread for any time. It removes TCP_USER_TIMEOUT, which closes such a
- * connection even though the peer acknowledges every window probe. If SO_KEEPALIVE is set, a dead peer of an idle
- * connection is detected within two minutes. */
-void tcp_socket_allow_backpressure(int fd);
-/* Makes the kernel close the connection if the peer accepts no data or probe for `timeout_s`. It reverses
- * tcp_socket_allow_backpressure. */
-void tcp_socket_set_timeout(int fd, uint16_t timeout_s);
-
 /* Starts connecting, and reports the outcome through on_open or on_close. Returns INVALID_ARGUMENT for a malformed
  * address. */
 lapse_result tcp_connect(uv_loop_t *loop, const char *address, const struct tcp_options *options,

@@ -4,6 +4,8 @@
 #include <netinet/tcp.h>
 #include <stdio.h>
 
+#include "net/tcp_socket.h"
+
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define CONNECT_TIMEOUT_MS 1000
 #define STALL_TIMEOUT_MS 10000
@@ -46,14 +48,12 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
 void tls_stream_tune(struct tls_stream *stream, uint32_t probe_after_ms, uint32_t user_timeout_ms)
 {
     uv_os_fd_t fd;
-    unsigned timeout = user_timeout_ms;
-    unsigned idle_s = probe_after_ms / 1000;
     /* Errors are ignored. Without these options the connection still works, but a dead peer is detected later. */
     (void)uv_tcp_nodelay(&stream->tcp, 1);
-    (void)uv_tcp_keepalive(&stream->tcp, !stream->settings.owner_pings, idle_s == 0 ? 1 : idle_s);
     if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) != 0)
         return;
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof timeout);
+    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){!stream->settings.owner_pings}, sizeof(int));
+    tcp_socket_set_timeout(fd, probe_after_ms, user_timeout_ms);
     /* With fewer than four packets in flight, the first six retransmissions do not back off. */
     (void)setsockopt(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, &(int){1}, sizeof(int));
 }

@@ -15,7 +15,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/enforce/db/proxy/session_internal.h"
-#include "net/tcp_stream.h"
+#include "net/tcp_socket.h"
 #include "proto/grant/reasons.h"
 
 #define FAILURE_SIZE (LAPSE_ERROR_MESSAGE_SIZE + 100)
@@ -24,7 +24,7 @@
 /* The estimate of a deadline changes with each lease renewal. Changes below this value are not sent to the watchdog. */
 #define DEADLINE_TOLERANCE_MS 250
 /* Time after which the connection of a terminated session is closed if the server does not respond on it. */
-#define CLOSE_TIMEOUT_S 10
+#define CLOSE_TIMEOUT_MS 10000
 
 void session_finish(struct session *session)
 {
@@ -36,7 +36,7 @@ void session_finish(struct session *session)
     if (session->server != NULL)
         stream_pause_reading(session->server, false); /* Keep reading to detect the close. */
     if (session->server != NULL && session->server_fd >= 0)
-        tcp_socket_set_timeout(session->server_fd, CLOSE_TIMEOUT_S);
+        tcp_socket_set_timeout(session->server_fd, CLOSE_TIMEOUT_MS, CLOSE_TIMEOUT_MS);
     session->end_at_ms = 0;
 }
 

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "client/enforce/db/proxy/session_internal.h"
+#include "net/tcp_socket.h"
 #include "net/tcp_stream.h"
 #include "net/tls/tls_adopt.h"
 
