@@ -13,6 +13,20 @@
 
 /* ---- changes */
 
+/* Returns true if the cluster has no eligibility with this name. Creating one cannot cause a revocation. */
+static bool is_new_eligibility(struct cli *cli, const char *name)
+{
+    const struct lapse_list_objects_args args = {.page_size = 1, .prefix = name};
+    struct lapse_eligibility_list list;
+    struct lapse_error ignored;
+    if (!lapse_is_ok(lapse_list_eligibilities(cli->client, &args, cli->timeout_ms, &list, &ignored)))
+        return false;
+    /* Names are sorted, so an exact match precedes the longer names with this prefix. */
+    const bool is_new = list.n_eligibilities == 0 || strcmp(list.eligibilities[0].name, name) != 0;
+    lapse_eligibility_list_free(&list);
+    return is_new;
+}
+
 static int cmd_eligibility_put(struct cli *cli)
 {
     char member[CLI_TARGET_SIZE], **resources, **actions;
@@ -34,11 +48,14 @@ static int cmd_eligibility_put(struct cli *cli)
     for (size_t i = 0; i < n_resources && !cli_given(cli, "yes"); i++)
         /* An unknown resource is only a warning, because the resource may be added later. */
         known_name_warn(cli, LAPSE_LOCK_RESOURCE, resources[i]);
+    const bool is_new = is_new_eligibility(cli, cli->operands[0]);
     lapse_result result = lapse_put_eligibility(cli->client, &args, cli->timeout_ms, &change, &error);
     cli_list_free(resources, n_resources);
     cli_list_free(actions, n_actions);
-    return lapse_is_ok(result) ? side_effects_report(cli, NULL, cli->operands[0], "is saved", &change)
-                               : known_name_fail(cli, &cli_eligibilities, &error);
+    if (!lapse_is_ok(result))
+        return known_name_fail(cli, &cli_eligibilities, &error);
+    return is_new ? output_change(cli, cli->operands[0], "is saved", &change)
+                  : side_effects_report(cli, NULL, cli->operands[0], "is saved", &change);
 }
 
 static int cmd_eligibility_certify(struct cli *cli)

@@ -118,6 +118,9 @@ class Commands(unittest.TestCase):
         error = self.lapse("cluster", "roles", "set", principal("auditor"), "auditor", code=INCOMPLETE).stderr
         self.assertIn("lapse lifecycle show roles", error)
         self.assertEqual(self.state(grants[2]), messages("grant").ACTIVE)
+        put = ("eligibility", "put", "reports", "--member", principal("dev1"), "--yes", *WHY, "--expires", "+1h")
+        self.lapse(*put, "--resource", "db/prod/*")  # A new eligibility cannot add to a hold.
+        self.lapse(*put, "--resource", "db/prod/orders", code=INCOMPLETE)
         self.lapse("lifecycle", "confirm", "roles")
         self.lapse("cluster", "roles", "set", principal("auditor"), "auditor")
 
