@@ -1,10 +1,12 @@
-/* The objects that describe the cluster itself: one for each name CLUSTER_* in proto/command/objects.h. */
+/* The objects that describe the cluster itself: one for each name CLUSTER_*. */
 #include "store/cluster/cluster.h"
 
 #include "proto/model.h"
 #include "store/cluster/cluster_time.h"
 #include "store/cluster/epochs.h"
 #include "store/lifecycle/lifecycle_settings.h"
+#include "store/state/availability.h"
+#include "store/state/level_raised.h"
 
 static const char *key_check(const struct store *store, struct slice value)
 {
@@ -16,6 +18,18 @@ static const char *distant_nodes_check(const struct store *store, struct slice v
 {
     (void)store;
     return value.len == 0 ? NULL : "invalid setting for distant nodes";
+}
+
+static const char *level_raised_check(const struct store *store, struct slice value)
+{
+    (void)store;
+    return value.len == sizeof(struct u48) ? NULL : "invalid record of the feature level";
+}
+
+static const char *availability_check(const struct store *store, struct slice value)
+{
+    (void)store;
+    return value.len == sizeof(struct availability_record) ? NULL : "invalid record of the cluster's availability";
 }
 
 static lapse_result preference_decode(struct slice value, struct leader_preference *preference,
@@ -41,9 +55,14 @@ static const struct {
     const char *name;
     const char *(*check)(const struct store *store, struct slice value);
 } names[] = {
-    {CLUSTER_EPOCH, epoch_check},         {CLUSTER_RECOVERY_KEY, key_check},
-    {CLUSTER_TIME, cluster_time_check},   {CLUSTER_DISTANT_NODES, distant_nodes_check},
-    {CLUSTER_LIFECYCLE, lifecycle_check}, {CLUSTER_PREFERENCE, preference_check},
+    {CLUSTER_EPOCH, epoch_check},
+    {CLUSTER_RECOVERY_KEY, key_check},
+    {CLUSTER_TIME, cluster_time_check},
+    {CLUSTER_DISTANT_NODES, distant_nodes_check},
+    {CLUSTER_LIFECYCLE, lifecycle_check},
+    {CLUSTER_PREFERENCE, preference_check},
+    {CLUSTER_LEVEL_RAISED, level_raised_check},
+    {CLUSTER_AVAILABILITY, availability_check},
 };
 
 static const char *check_cluster_object(const struct store *store, const struct object *object)

@@ -1,9 +1,12 @@
 #include "store/grants/retention.h"
 
+#include "proto/command/levels.h"
+#include "store/changes/objects.h"
 #include "store/enforcement/exposure_summary.h"
 #include "store/grants/bulk_revocations.h"
 #include "store/grants/mover_queue.h"
 #include "store/lookup/extensions.h"
+#include "store/state/availability.h"
 #include "store/state/subject_index.h"
 
 uint32_t transition_drop(struct store *store, uint32_t slot)
@@ -25,6 +28,23 @@ uint32_t transition_drop(struct store *store, uint32_t slot)
     if (parent != 0)
         timers_arm(store, parent);
     return cost;
+}
+
+bool retention_note_attempt(struct store *store, int64_t now_ms)
+{
+    if (store->level < LEVEL_SECOND || store->points.n == 0)
+        return true;
+    struct availability_record availability = availability_read(store);
+    const int64_t elapsed_ms = now_ms - (int64_t)u48_get(availability.attempt_ms);
+    if (elapsed_ms < availability_period_ms(store))
+        return true;
+    if (elapsed_ms <= 2 * availability_period_ms(store))
+        availability.settled_ms = availability.attempt_ms;
+    availability.attempt_ms = u48_of((uint64_t)now_ms);
+    objects_write(store, &(struct object){.kind = OBJECT_CLUSTER,
+                                          .name = slice_str(CLUSTER_AVAILABILITY),
+                                          .value = slice_of(&availability, sizeof availability)});
+    return false;
 }
 
 uint32_t transition_trim(struct store *store)

@@ -7,6 +7,9 @@
 /* Removes a grant that is in a final state and has no children. If it was the last child, its parent becomes
  * removable. Returns the additional work for exposures, as an equivalent number of timers. */
 uint32_t transition_drop(struct store *store, uint32_t slot);
+/* Records an attempt to remove a grant at the end of its retention (store/state/availability.h). Returns false if the
+ * record has changed, so that the grant may no longer be due. */
+bool retention_note_attempt(struct store *store, int64_t now_ms);
 /* Removes the oldest grants in a final state while their number or size exceeds the limit, at most LIMIT_ADVANCE_BATCH
  * of them. Returns the number of removed grants. */
 uint32_t transition_trim(struct store *store);

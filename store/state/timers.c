@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "store/limits.h"
+#include "store/state/availability.h"
 #include "store/state/internal.h"
 
 #define CHILDREN 4u
@@ -176,13 +177,24 @@ void timers_arm(struct store *store, uint32_t slot)
     }
 }
 
+static int64_t removal_time(const struct store *store, int64_t ended_ms)
+{
+    const int64_t due_ms = ended_ms + store->retention_ms;
+    if (store->points.n == 0)
+        return due_ms;
+    const struct availability_record availability = availability_read(store);
+    if (u48_get(availability.attempt_ms) == 0 || ended_ms <= (int64_t)u48_get(availability.settled_ms))
+        return due_ms;
+    return max_i64(due_ms, (int64_t)u48_get(availability.attempt_ms) + availability_period_ms(store));
+}
+
 /* Returns the time at which the heap's first timer is due, or INT64_MAX if the heap is empty. */
 static int64_t heap_due(const struct store *store, enum heap_kind kind)
 {
     const struct heap *heap = &store->heaps[kind];
     if (heap->n == 0)
         return INT64_MAX;
-    return due_of(&heap->timers[0]) + (kind == HEAP_ENDED ? store->retention_ms : 0);
+    return kind == HEAP_ENDED ? removal_time(store, due_of(&heap->timers[0])) : due_of(&heap->timers[0]);
 }
 
 int64_t timers_next_due(const struct store *store)

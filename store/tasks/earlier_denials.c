@@ -8,6 +8,7 @@
 #include "proto/grant/prospect.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/bulk_revocation_match.h"
+#include "store/state/level_raised.h"
 #include "store/state/subject_index.h"
 #include "store/tasks/tasks.h"
 
@@ -82,13 +83,14 @@ static bool concerns_ai_agent(const struct denial_search *search, const struct g
 }
 
 /* Returns true if the grant and the request both have the same caller and subject and no task, and the grant needed no
- * approver. The grant has then passed this check, so no denial from before its request applies to the access that it
- * covers. */
+ * approver. Unless it dates from feature level 1, the grant has then passed this check, so no denial from before its
+ * request applies to the access that it covers. */
 static bool has_passed_same_check(const struct denial_search *search, const struct grant *grant)
 {
     return grant->automatic && !search->has_task && grant_id_is_zero(grant->task_id) && grant->requested_via.len == 0 &&
            slice_equal(grant->requester, search->apply->command->principal) &&
-           slice_equal(grant->subject, search->terms->subject);
+           slice_equal(grant->subject, search->terms->subject) &&
+           grant->requested_revision > store_level_raised_revision(search->apply->store);
 }
 
 static bool examine_grant(struct subject_search *index_search, uint32_t slot)

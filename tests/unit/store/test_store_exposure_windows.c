@@ -11,6 +11,7 @@
 #include "tests/unit/unit.h"
 
 #define DAY_MS (24LL * HOUR_MS)
+#define AVAILABILITY_MS (6 * MINUTE_MS) /* One period of store/state/availability.h, with a margin. */
 #define FILLER "spiffe://a/filler"
 
 /* --- Helpers. They apply each command at the store's current time. --- */
@@ -32,6 +33,7 @@ static void outlast_retention(struct store *store, int64_t duration_ms)
 {
     advance_by(store, duration_ms);
     advance_by(store, HOUR_MS);
+    advance_by(store, AVAILABILITY_MS);
 }
 
 /* A grant on mcp/work starts a task, and a grant on db/manual needs an approver. All others are automatic. */
@@ -223,7 +225,7 @@ Test(store_exposure_windows, E3_an_instance_that_has_not_confirmed_for_long_has_
     add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
     activate(store, 1, AGENT, "web/shop", DAY_MS);
     must_apply(store, fixture_receipt(must_apply(store, offboard_command(AGENT)), 1, RECEIPT_FAILED, T0));
-    advance_by(store, HOUR_MS);
+    outlast_retention(store, 0);
     expect_eq(fixture_state(store, 1), 0);
     must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect_not(is_enforced(store, offboard_command(AGENT)));
@@ -238,14 +240,35 @@ Test(store_exposure_windows, E3_a_revocation_that_is_pending_during_a_long_outag
     activate(store, 1, AGENT, "web/shop", DAY_MS);
     activate(store, 2, HELPER, "db/orders", DAY_MS);
     const uint64_t id = must_apply(store, offboard_command(AGENT));
-    advance_by(store, 0);
-    advance_by(store, 2 * HOUR_MS);
+    outlast_retention(store, 0);
     expect_eq(fixture_state(store, 1), 0);
     must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect(points_barrier(store, id).done);
     expect_eq(points_barrier(store, id).outcome, OUTCOME_NOT_ENDED);
     expect(is_enforced(store, fixture_about(COMMAND_REVOKE, 2, "user:ops")));
     points_finish(store);
+}
+
+Test(store_exposure_windows, E3_a_grant_that_expires_unconfirmed_before_a_long_outage_is_exposed)
+{
+    for (int n_outages = 1; n_outages <= 2; n_outages++) {
+        struct store *store = new_store();
+        add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
+        add_point(store, 2, "db/*", TERMINATION_WHILE_RUNNING);
+        activate(store, 1, AGENT, "web/shop", MINUTE_MS);
+        activate(store, 2, HELPER, "db/orders", MINUTE_MS);
+        advance_by(store, MINUTE_MS);
+        for (int i = 0; i < n_outages; i++) {
+            advance_by(store, 2 * HOUR_MS);
+            store = tasks_restored(store);
+        }
+        advance_by(store, LIMIT_LEASE_MS_MAX + LIMIT_GRACE_MS_MAX);
+        must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+        advance_by(store, AVAILABILITY_MS);
+        expect_eq(fixture_state(store, 2), 0);
+        expect(list_for(store, AGENT).n == 1 && list_for(store, HELPER).n == 0);
+        points_finish(store);
+    }
 }
 
 Test(store_exposure_windows, E4_a_registration_with_the_id_of_an_ended_instance_keeps_its_exposure)

@@ -288,6 +288,22 @@ Test(presenters, a_direct_request_undoes_a_revocation_only_at_feature_level_1)
     }
 }
 
+Test(presenters, an_automatic_grant_from_feature_level_1_reverses_no_revocation)
+{
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
+    fixture_must(store, task_ask(1, AGENT, NULL, "mcp/db/read"), T0);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    expect_not(is_stopped(store, task_ask(2, AGENT, NULL, "mcp/db/read"), T0));
+    store = tasks_restored(at_second_level(store));
+    /* The search examines live grants only during a bulk revocation. */
+    for (uint64_t number = 10; number < 10 + 2 * LIMIT_ADVANCE_BATCH; number++)
+        fixture_must(store, task_ask(number, HELPER, NULL, "db/a"), T0);
+    fixture_must(store, revoke_resource("db/a"), T0);
+    expect(is_stopped(store, task_ask(4, AGENT, NULL, "mcp/db/read"), T0));
+    expect_not(is_stopped(store, task_ask(5, HELPER, NULL, "mcp/db/read"), T0));
+    store_free(store);
+}
+
 Test(presenters, an_ai_agent_regains_revoked_access_by_no_route_until_an_approver_agrees)
 {
     /* A person's AI agent acts under that person's name. */
