@@ -9,7 +9,7 @@ enforce_common_dep = declare_dependency(dependencies: enforce_common_deps, link_
   files(
     'common/catalog.c', 'common/cgroup.c', 'common/config.c', 'common/counters.c', 'common/databases.c', 'common/history_file.c',
     'common/location.c', 'common/metrics.c', 'common/metrics_port.c', 'common/own_directory.c', 'common/point.c', 'common/readers.c',
-    'common/local_server.c', 'common/server_locations.c'),
+    'common/server_fingerprint.c', 'common/server_locations.c', 'common/server_record.c'),
   implicit_include_directories: false, dependencies: enforce_common_deps))
 
 # The agent. It excludes the guard, because its tests link their own.

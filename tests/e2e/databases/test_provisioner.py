@@ -699,6 +699,12 @@ role.write = orders_write
         self.assert_session_is_terminated(new, self.grant())
 
         grant = self.grant()
+        self.provisioner.stop()  # It has started before the switchover.
+        self.revoke(grant, code=ABSENT)
+        self.provisioner.start()
+        wait_enforced(self.cluster, grant)
+
+        grant = self.grant()
         eventually("the role has replicated", lambda: old.psql("dev1", "SELECT 1", "orders").returncode == 0)
         old.sql("SELECT pg_promote()")  # Both servers accept writes now.
         self.assert_session_is_terminated(old, grant)
@@ -731,6 +737,93 @@ role.write = orders_write
         self.revoke(grant, code=ABSENT)
         self.assertTrue(self.can_connect("dev1"))
         self.server.sql("SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
+
+    def start_at_moving_address(self, name, has_state):
+        """Replaces the class's cluster and server, and starts a provisioner at an address that `move_address` moves.
+        Returns a copy of the server, which differs only in its start time."""
+        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        self.server = self.enterContext(Postgres())
+        copy = self.enterContext(Postgres().share_port(self.server))
+        for server in self.server, copy:
+            server.sql("CREATE DATABASE orders")
+            server.sql(ACCOUNTS + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner"))
+        self.move_address(self.server)
+        state = f"[point]\nstate-directory = {self.cluster.dir}/state" if has_state else ""
+        address = f"host={self.cluster.dir} port=5432 user=lapse_provisioner dbname=orders"
+        self.provisioner = self.start_provisioner(name, state, server=address).wait_settled()
+        return copy
+
+    def move_address(self, server):
+        (self.cluster.dir / "new").symlink_to(server.socket)
+        (self.cluster.dir / "new").rename(self.cluster.dir / ".s.PGSQL.5432")
+
+    def assert_scan_is_no_evidence(self, grant):
+        """Starts the stopped provisioner, and asserts that its scan leaves the grant's exposure open."""
+        scans = self.provisioner.log().count("left by earlier processes")
+        self.provisioner.start().wait_settled(scans + 1)
+        # The receipt of another revocation follows the scan's report.
+        self.revoke(self.cluster.request_active(resource=self.resource, actions=["connect"]))
+        self.revoke(grant, code=ABSENT)
+
+    @starts_own_provisioner
+    def test_G5_a_scan_of_another_server_at_the_same_address_is_no_evidence(self):
+        for has_state in True, False:
+            other = self.start_at_moving_address("other", has_state)
+            if not has_state:  # Only the record distinguishes a copy with the same port and timeline.
+                other.stop()
+                other.port += 1
+                other.configure({"port": other.port})
+                other.start()
+            self.grants.clear()
+            grant = self.grant()
+            self.provisioner.stop()
+            self.move_address(other)
+            self.assert_scan_is_no_evidence(grant)
+            self.assertTrue(self.can_connect("dev1"))
+            self.provisioner.stop()
+            self.move_address(self.server)
+            self.provisioner.start()
+            wait_enforced(self.cluster, grant)
+
+            grant = self.grant()
+            self.provisioner.stop()
+            self.server.stop(signal.SIGQUIT)
+            self.revoke(grant, code=ABSENT)
+            self.server.start()
+            self.provisioner.start()
+            wait_enforced(self.cluster, grant)
+            self.assertFalse(self.can_connect("dev1"))
+            self.provisioner.stop()
+
+    @starts_own_provisioner
+    def test_G5_a_scan_is_no_evidence_if_the_address_has_moved_and_returned(self):
+        other = self.start_at_moving_address("returned", has_state=True)
+        first, _ = self.server, self.grant()
+        self.fail_over(other)
+        grant = self.grant("write")
+        self.provisioner.stop()
+        self.move_address(first)
+        self.assert_scan_is_no_evidence(grant)
+        self.assertTrue(self.can_connect("dev1"))
+        self.server = first
+
+    def fail_over(self, server):
+        self.move_address(server)
+        self.server.sql("SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename ~ 'provisioner'")
+        self.server = server
+
+    @starts_own_provisioner
+    def test_a_restart_after_a_failover_needs_no_attestation_for_later_grants(self):
+        other, earlier = self.start_at_moving_address("later", has_state=True), self.grant()
+        self.fail_over(other)
+        self.assertIn("failed over", self.revoke(earlier, code=CONFLICT).stderr)
+        (record,) = self.cluster.dir.glob("state/server-" + "?" * 16)
+        eventually("the provisioner has accepted the move", lambda: not json.loads(record.read_text())["has_moved"])
+        grant = self.grant()
+        self.provisioner.stop()
+        self.revoke(grant, code=ABSENT)
+        self.provisioner.start()
+        wait_enforced(self.cluster, grant)
 
     def assert_conflict(self, grant, reason):
         """Revokes the grant. Access must be denied, and the revocation must report `reason` as the cause of its

@@ -250,9 +250,7 @@ class RecoveryTest(ProxyCase):
         other = self.start_standby()
         other.promote()
         other.stop()
-        other.port = self.server.port
-        other.configure({"port": other.port, "listen_addresses": ""})
-        other.start()
+        other.share_port(self.server).start()
         start = functools.partial(self.start_proxy, "address", has_state=False, server=self.link_socket(self.server))
         proxy = start()
         grant = self.crash_with_orphan(proxy)
@@ -262,6 +260,33 @@ class RecoveryTest(ProxyCase):
         self.terminate_backends("orders_write")
         start()
         self.wait_enforced(grant)
+
+    def test_G5_a_scan_of_a_copy_on_the_same_timeline_is_no_evidence(self):
+        """The servers differ only in their start time."""
+        copy = self.enterContext(make_primary().share_port(self.server))
+        copy.sql(SCHEMA)
+        start = functools.partial(self.start_proxy, "timeline", server=self.link_socket(self.server))
+        proxy = start()
+        grant = self.crash_with_orphan(proxy)
+        self.link_socket(copy)
+        self.assert_scan_is_no_evidence(proxy, start, grant).stop(signal.SIGINT)
+        self.link_socket(self.server)
+        start()
+        self.wait_enforced(grant)
+
+    def test_G5_a_scan_is_no_evidence_if_the_address_has_moved_and_returned(self):
+        standby = self.start_standby()
+        start = functools.partial(self.start_proxy, "returned", server=self.link_socket(standby))
+        proxy = start()
+        eventually("the proxy has scanned the standby", lambda: SCAN_COMPLETE in proxy.log())
+        self.link_socket(self.server)
+        grant = self.crash_with_orphan(proxy)
+        self.link_socket(standby)
+        self.assert_scan_is_no_evidence(proxy, start, grant)
+        self.terminate_backends("orders_write")
+        self.cluster.lapse(
+            "operator", "exposures", "resolve", "--point", "returned", "--include-active", "--reason", "terminated"
+        )
 
     def test_G5_a_running_sibling_does_not_count_the_server_to_which_the_address_has_moved(self):
         standby, address = self.start_standby(), self.link_socket(self.server)
@@ -273,7 +298,7 @@ class RecoveryTest(ProxyCase):
         logged = len(sibling.log())
         self.crash(first)
         self.revoked(grant)
-        scanned = f"{SCAN_COMPLETE}|now leads to another server"
+        scanned = f"{SCAN_COMPLETE}|has led to another server"
         eventually("the sibling has scanned the standby", lambda: re.search(scanned, sibling.log()[logged:]))
         self.assertTrue(self.revoked(self.grant("read"))[0])
         self.assertFalse(self.is_enforced(grant))

@@ -197,6 +197,12 @@ class Postgres:
         with open(self.data / "postgresql.conf", "a") as file:
             file.writelines(f"{name} = '{value}'\n" for name, value in settings.items())
 
+    def share_port(self, other):
+        """Gives the stopped server the port number of `other`. It then listens only on its socket."""
+        self.port = other.port
+        self.configure({"port": self.port, "listen_addresses": ""})
+        return self
+
     def set_hba(self, text):
         (self.data / "pg_hba.conf").write_text(text)
 

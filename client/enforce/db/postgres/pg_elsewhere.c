@@ -25,3 +25,12 @@ const char pg_pooler[] =
 const char pg_server_identity[] =
     "select concat_ws(' ', s.system_identifier, extract(epoch from pg_catalog.pg_postmaster_start_time()))"
     " from pg_catalog.pg_control_system() s";
+
+const char pg_fingerprint[] =
+    "select concat_ws(' ', concat(system_identifier, ':', current_setting('port')),"
+    " coalesce(host(inet_server_addr()), '-'),"
+    " case when pg_is_in_recovery() then '-' else left(pg_walfile_name(pg_current_wal_lsn()), 8) end,"
+    " coalesce(extract(epoch from stats_reset)::text, '-'),"
+    " (extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint,"
+    " (extract(epoch from clock_timestamp()) * 1000000)::bigint)"
+    " from pg_catalog.pg_control_system(), pg_catalog.pg_stat_archiver";

@@ -22,5 +22,7 @@ extern const char pg_pooler[];
 /* Returns a string that identifies a running server. It changes when the server restarts or the address moves to
  * another server. */
 extern const char pg_server_identity[];
+/* Returns the text for server_fingerprint_parse. */
+extern const char pg_fingerprint[];
 
 #endif

@@ -249,8 +249,10 @@ static bool give_all_roles(struct database *database)
         if (is_fenced && needs_role(access) && database_must_yield(database, began_us, false))
             return false;
         if (!is_fenced && needs_role(access)) {
-            /* An earlier connection that is still open delays only the evidence for terminations. */
-            if (fence_primary(database, &error).code == LAPSE_UNAVAILABLE) {
+            /* An earlier connection that is still open delays only the evidence for terminations. If the address has
+             * moved, that must be recorded before the new server gets a role. */
+            if (fence_primary(database, &error).code == LAPSE_UNAVAILABLE ||
+                servers_identify(&database->servers, database->servers.primary, &error).code == LAPSE_UNAVAILABLE) {
                 note_server(database, &error);
                 return false;
             }
@@ -637,8 +639,29 @@ static void start_scan_if_wanted(struct database *database)
     CHECK(pthread_mutex_lock(&database->lock) == 0);
     if (database->wants_scan)
         database->scan = SCAN_LISTING;
+    if (database->wants_scan && !servers_have_moved(&database->servers))
+        database->has_scanned = false;
     database->wants_scan = false;
     CHECK(pthread_mutex_unlock(&database->lock) == 0);
+}
+
+/* Lets the locations stand for the server to which an address has moved, once each access that may have been used on
+ * the old server has a committed exposure that no scan resolves (access_report_usable). Returns false while it waits
+ * for the commit. */
+static bool accept_move_if_reported(struct database *database)
+{
+    const struct access *access;
+    struct lapse_guard_status status;
+    if (!database->has_scanned || !servers_have_moved(&database->servers))
+        return true;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase != REFUSED && access->phase != FOREIGN && access->added_us < database->servers.unmanaged_us)
+            return true;
+    lapse_guard_get_status(database->options.guard, &status);
+    if (status.state != LAPSE_GUARD_DECIDING || status.has_unreported_exposures)
+        return false;
+    servers_accept_move(&database->servers);
+    return true;
 }
 
 /* Completes the scan unless an unverified access lacks a guard session. The guard itself reports each access that has a
@@ -646,12 +669,13 @@ static void start_scan_if_wanted(struct database *database)
 static void complete_scan_if_verified(struct database *database)
 {
     const struct access *access;
-    if (database->scan != SCAN_REMOVING)
+    if (database->scan != SCAN_REMOVING || servers_have_moved(&database->servers))
         return;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->session == NULL && (is_terminating(access) || access->phase == UNLISTED))
             return;
     database->scan = SCAN_IDLE;
+    database->has_scanned = true;
     database->options.on_scanned(database->options.arg);
 }
 
@@ -729,6 +753,8 @@ static bool run_round(struct database *database)
         if (servers_last_error(&database->servers, i) == NULL)
             database->stand_by_ms =
                 database->servers.kind->stand_by(database->servers.all[i].server, has_given(database));
+    done = accept_move_if_reported(database) && done;
+    servers_save_records(&database->servers);
     complete_scan_if_verified(database);
     database->is_cleared = status.is_locked && !has_given(database);
     return done;
@@ -775,7 +801,7 @@ struct database *database_start(const struct database_options *options)
     database->options = *options;
     database->config = options->config;
     database->origin.point = options->point;
-    servers_open(&database->servers, options->config, options->hosts);
+    servers_open(&database->servers, options->config, options->records);
     database->started_us = clock_boot_us();
     STAILQ_INIT(&database->notices);
     TAILQ_INIT(&database->accesses);

@@ -80,6 +80,7 @@ struct database {
     uint64_t generation;  /* The generation of the servers at the last round. */
     uint32_t stand_by_ms; /* Maximum delay until the servers need the next round; 0: no limit. */
     enum scan_phase scan;
+    bool has_scanned; /* The last scan was complete before an address moved. */
     /* A Lapse lock blocks a grant. The thread polls while this is set, because no event reports that a lock was
      * lifted. */
     bool sees_lock;

@@ -2,7 +2,6 @@
  * together. The server does not record who granted a role, so any account that has a managed role without the admin
  * option may have received it from the provisioner. */
 #include <errmsg.h>
-#include <libgen.h>
 #include <mysql.h>
 #include <mysqld_error.h>
 #include <poll.h>
@@ -13,7 +12,6 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/limits.h"
-#include "client/enforce/common/local_server.h"
 #include "client/enforce/common/server_locations.h"
 #include "client/enforce/db/provisioner/connect.h"
 #include "client/enforce/db/provisioner/limits.h"
@@ -743,14 +741,14 @@ static lapse_result identify_server(struct server *server, struct server_identit
     lapse_result result = connect_server(server, error);
     if (lapse_is_ok(result))
         result = execute_format(server, &rows, error,
-                                "SELECT CONCAT_WS(' ', @@server_id, @@port, @@hostname), @@read_only IN ('0', 'OFF') "
+                                "SELECT CONCAT_WS(':', @@server_id, @@port, @@hostname), @@read_only IN ('0', 'OFF') "
                                 "AND " STATUS("SLAVES_RUNNING") " = 0 AND (%d OR " STATUS("SLAVES_CONNECTED") " > 0)",
                                 server->follows == NULL);
     if (!lapse_is_ok(result))
         return result;
     const MYSQL_ROW row = mysql_fetch_row(rows);
-    (void)snprintf(identity->instance, sizeof identity->instance, "%s", row[0]);
-    memcpy(identity->endpoint, identity->instance, sizeof identity->endpoint);
+    identity->fingerprint = (struct server_fingerprint){.ip = "-", .timeline = "-", .statistics = "-"};
+    (void)snprintf(identity->fingerprint.system, sizeof identity->fingerprint.system, "%s", row[0]);
     identity->is_primary = row[1] != NULL && *row[1] == '1';
     mysql_free_result(rows);
     return result;
@@ -801,7 +799,6 @@ static void describe_server(const char *address, struct server_description *desc
 {
     char path[AGENT_PATH_SIZE], line[AGENT_PATH_SIZE], key[8], value[256];
     size_t len = (size_t)snprintf(description->text, sizeof description->text, "mariadb:%s", address);
-    uint32_t n_routes = 0;
     description->is_local = true;
     (void)snprintf(path, sizeof path, "%.*s", (int)strcspn(address, " "), address);
     FILE *file = fopen(path, "re");
@@ -812,14 +809,7 @@ static void describe_server(const char *address, struct server_description *desc
             (strcmp(key, "host") != 0 && strcmp(key, "port") != 0 && strcmp(key, "socket") != 0))
             continue;
         len += (size_t)snprintf(description->text + len, sizeof description->text - len, ",%s=%s", key, value);
-        n_routes += strcmp(key, "port") != 0;
-        if (strcmp(key, "socket") == 0 && value[0] == '/')
-            (void)snprintf(description->route, sizeof description->route, "%s", dirname(value));
-        else if (strcmp(key, "host") == 0 && strcmp(value, "localhost") != 0 && server_host_is_local(value))
-            strcpy(description->route, LOCAL_SERVER_LOOPBACK); /* "localhost" selects the default socket. */
     }
-    if (n_routes > 1)
-        description->route[0] = '\0';
     (void)fclose(file);
 }
 

@@ -8,7 +8,6 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "client/enforce/common/local_server.h"
 #include "client/enforce/common/server_locations.h"
 #include "client/enforce/db/postgres/pg_elsewhere.h"
 #include "client/enforce/db/postgres/pg_locks.h"
@@ -369,7 +368,6 @@ static lapse_result give_role(struct server *server, bool is_primary, const stru
 
 #define MICROSECONDS(time) "(extract(epoch FROM " time ") * 1000000)::bigint"
 #define NOW_US MICROSECONDS("clock_timestamp()")
-#define STARTED_US MICROSECONDS("pg_postmaster_start_time()")
 
 /* A backend can assume a role during its startup, before pg_stat_activity lists it. It holds this lock on its database
  * from its authentication until it is listed. Acquiring the lock refreshes its catalog caches, so a backend that does
@@ -629,23 +627,19 @@ static lapse_result list_connections(struct server *server, server_connection_cb
 
 static lapse_result identify_server(struct server *server, struct server_identity *identity, struct lapse_error *error)
 {
-    static const char sql[] =
-        "SELECT concat_ws(' ', system_identifier, extract(epoch FROM pg_postmaster_start_time())), concat_ws(' ', "
-        "system_identifier, inet_server_addr(), current_setting('port')), CASE WHEN NOT pg_is_in_recovery() THEN "
-        "left(pg_walfile_name(pg_current_wal_lsn()), 8) END, (SELECT coalesce(substring(conninfo FROM "
-        "'\\mapplication_name *= *''?([^ ''&]+)'), nullif(current_setting('cluster_name'), ''), 'walreceiver') FROM "
-        "pg_stat_wal_receiver), " STARTED_US ", " NOW_US " FROM pg_control_system()";
+    static const char standby_name[] =
+        "SELECT coalesce(substring(conninfo FROM '\\mapplication_name *= *''?([^ ''&]+)'), "
+        "nullif(current_setting('cluster_name'), ''), 'walreceiver') FROM pg_stat_wal_receiver";
     PGresult *rows = NULL;
-    lapse_result result = run_query(server, sql, NULL, NULL, &rows, error);
-    if (!lapse_is_ok(result))
-        return result;
-    (void)snprintf(identity->instance, sizeof identity->instance, "%s", PQgetvalue(rows, 0, 0));
-    (void)snprintf(identity->endpoint, sizeof identity->endpoint, "%s", PQgetvalue(rows, 0, 1));
-    (void)snprintf(identity->timeline, sizeof identity->timeline, "%s", PQgetvalue(rows, 0, 2));
-    (void)snprintf(identity->standby_name, sizeof identity->standby_name, "%s", PQgetvalue(rows, 0, 3));
-    identity->is_primary = identity->timeline[0] != '\0';
-    identity->started_us = strtoll(PQgetvalue(rows, 0, 4), NULL, 10);
-    identity->seen_us = strtoll(PQgetvalue(rows, 0, 5), NULL, 10);
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result))
+        result = execute_format(server, &rows, error, "SELECT (%s), (%s)", pg_fingerprint, standby_name);
+    if (lapse_is_ok(result) && !server_fingerprint_parse(PQgetvalue(rows, 0, 0), &identity->fingerprint))
+        result = convert_error(LAPSE_UNAVAILABLE, "cannot identify the server", error);
+    if (lapse_is_ok(result)) {
+        (void)snprintf(identity->standby_name, sizeof identity->standby_name, "%s", PQgetvalue(rows, 0, 1));
+        identity->is_primary = server_fingerprint_has_timeline(&identity->fingerprint);
+    }
     PQclear(rows);
     return result;
 }
@@ -876,10 +870,6 @@ static void describe_server(const char *address, struct server_description *desc
      * host. */
     description->is_local =
         *service != '\0' || *user == '\0' || (*ip == '\0' && *host == '\0') || has_local_host(*ip != '\0' ? ip : host);
-    if (*ip == '\0' && *host == '/')
-        (void)snprintf(description->route, sizeof description->route, "%s", host);
-    else if (has_local_host(*ip != '\0' ? ip : host) && strchr(host, '/') == NULL)
-        strcpy(description->route, LOCAL_SERVER_LOOPBACK);
     PQconninfoFree(options);
 }
 

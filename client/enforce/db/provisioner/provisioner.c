@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/log_queue.h"
 #include "base/minmax.h"
+#include "base/thread.h"
 #include "client/limits.h"
 #include "client/enforce/common/point.h"
 #include "client/enforce/db/provisioner/database.h"
@@ -26,8 +27,8 @@ struct provisioner {
     const char *file;
     struct provisioner_config *config;
     struct active_grants grants;
-    struct server_hosts hosts[LIMIT_PROVISIONER_DATABASES];
-    _Atomic(bool) has_databases; /* `databases` is initialized, so the guard's callbacks may access it. */
+    struct server_records *records; /* One for each database. */
+    _Atomic(bool) has_databases;    /* `databases` is initialized, so the guard's callbacks may access it. */
     struct database *databases[LIMIT_PROVISIONER_DATABASES];
     _Atomic(bool) wants_scan;     /* on_scan was called, and the databases have not received the request yet */
     _Atomic(uint32_t) n_scanning; /* Number of databases whose scan is not complete. */
@@ -133,15 +134,44 @@ static void write_metrics(void *point, struct exposition *page)
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
+struct identification {
+    pthread_t thread;
+    struct provisioner *provisioner;
+    uint32_t database;
+};
+
+static void *identify_servers(void *arg)
+{
+    const struct identification *task = arg;
+    const struct provisioner_config *config = task->provisioner->config;
+    servers_choose_labels(&config->databases[task->database], config->point.state_directory,
+                          &task->provisioner->records[task->database]);
+    return NULL;
+}
+
+/* Uses a thread for each database, so that their timeouts do not add up. */
+static void identify_all_servers(struct provisioner *provisioner)
+{
+    struct identification tasks[LIMIT_PROVISIONER_DATABASES];
+    const uint32_t n = provisioner->config->n_databases;
+    provisioner->records = mem_calloc(n, sizeof *provisioner->records);
+    for (uint32_t i = 0; i < n; i++) {
+        tasks[i] = (struct identification){.provisioner = provisioner, .database = i};
+        CHECK(thread_start(&tasks[i].thread, identify_servers, &tasks[i]) == 0);
+    }
+    for (uint32_t i = 0; i < n; i++)
+        CHECK(pthread_join(tasks[i].thread, NULL) == 0);
+}
+
 static lapse_result start_point(struct provisioner *provisioner, bool accept_new_history, struct lapse_error *error)
 {
     const struct provisioner_config *config = provisioner->config;
     const char *scope[LIMIT_PROVISIONER_DATABASES];
     struct server_locations locations = {0};
+    identify_all_servers(provisioner);
     for (uint32_t i = 0; i < config->n_databases; i++) {
         scope[i] = config->databases[i].resource;
-        provisioner->hosts[i].state_directory = config->point.state_directory;
-        servers_add_locations(&config->databases[i], &provisioner->hosts[i], &locations);
+        servers_add_locations(&config->databases[i], &provisioner->records[i], &locations);
     }
     server_locations_fit(&locations);
     const struct point_options options = {
@@ -202,7 +232,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
         for (uint32_t i = 0; i < config->n_databases; i++) {
             const struct database_options options = {.config = &config->databases[i],
                                                      .point = &config->point,
-                                                     .hosts = &provisioner.hosts[i],
+                                                     .records = &provisioner.records[i],
                                                      .guard = provisioner.point.guard,
                                                      .grants = &provisioner.grants,
                                                      .end_ms =
@@ -224,6 +254,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
     }
     scanners_stop(provisioner.scanners, config->n_databases);
     active_grants_free(&provisioner.grants);
+    free(provisioner.records);
     return result;
 }
 

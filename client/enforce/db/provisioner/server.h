@@ -8,6 +8,7 @@
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_SERVER_H
 
 #include "client/limits.h"
+#include "client/enforce/common/server_fingerprint.h"
 #include "client/enforce/db/provisioner/config.h"
 
 struct server;
@@ -46,17 +47,13 @@ struct server_end {
 struct server_description {
     char text[2 * AGENT_PATH_SIZE]; /* The server and the provisioner's account there, without secrets. */
     bool is_local;                  /* The text may name a different server on each host. */
-    char route[AGENT_PATH_SIZE];    /* As in struct local_server. */
 };
 
-/* The server that an address leads to. The members after `endpoint` are zero if a restart preserves `instance`. */
+/* The server that an address leads to. */
 struct server_identity {
-    char instance[128]; /* Differs between any two servers that run at the same time. */
-    bool is_primary;    /* The server accepts writes, and replicates from no other server. */
-    char endpoint[128]; /* What a restart preserves, such as the system identifier, address and port. */
-    char timeline[16];  /* The timeline of a primary. The promotion of a standby begins a new one. */
+    struct server_fingerprint fingerprint;
+    bool is_primary;                               /* The server accepts writes, and replicates from no other server. */
     char standby_name[LIMIT_PROVISIONER_NAME + 1]; /* The name under which a standby streams the log, or "". */
-    int64_t started_us, seen_us;                   /* The server's start and this query, by the server's clock. */
 };
 
 typedef void (*server_access_cb)(void *arg, const struct server_access *access);

@@ -1,17 +1,20 @@
 #include "client/enforce/db/provisioner/servers.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/minmax.h"
-#include "client/enforce/common/local_server.h"
 
 #define BACKOFF_MS 5000
+/* At its start, the provisioner waits this long for servers that it has no record of, as they may be starting too. */
+#define IDENTIFY_WAIT_MS 10000
+#define IDENTIFY_RETRY_US 250000
 
-void servers_open(struct servers *servers, const struct provisioner_database *config, const struct server_hosts *hosts)
+void servers_open(struct servers *servers, const struct provisioner_database *config, struct server_records *records)
 {
-    *servers = (struct servers){.config = config, .kind = server_kind_of(config), .hosts = hosts, .n = 1};
+    *servers = (struct servers){.config = config, .kind = server_kind_of(config), .records = records, .n = 1};
     servers->all[0].server = servers->kind->open(config, NULL);
     servers->all[0].address = config->server;
     servers->all[0].name = config->name;
@@ -32,78 +35,120 @@ void servers_close(struct servers *servers)
 
 /* --- Locations ---------------------------------------------------------------------------------------------------- */
 
-/* Describes server `i`. Returns true, and fills `local`, if its locations can be kept under another host name. */
-static bool describe_server(const struct servers *servers, uint32_t i, struct server_description *description,
-                            struct local_server *local)
+static struct server_description describe_server(const struct servers *servers, uint32_t i)
 {
-    *description = (struct server_description){.is_local = false};
-    servers->kind->describe(servers->all[i].address, description);
-    *local = (struct local_server){servers->hosts->state_directory, servers->config->name, description->text, ""};
-    (void)snprintf(local->route, sizeof local->route, "%s", description->route);
-    return description->is_local && servers->kind->identify != NULL;
+    struct server_description description = {.is_local = false};
+    servers->kind->describe(servers->all[i].address, &description);
+    return description;
 }
 
-static void derive_facts(const struct server_identity *identity, struct local_server_facts *facts)
+static bool is_same_instance(const struct servers *servers, uint32_t i, uint32_t j)
 {
-    (void)snprintf(facts->identity, sizeof facts->identity, "%s", identity->instance);
-    (void)snprintf(facts->instance, sizeof facts->instance, "%s %d", identity->endpoint, identity->is_primary);
+    return server_fingerprint_is_same_run(&servers->records->all[i].server, &servers->records->all[j].server);
 }
 
-struct facts_query {
-    const struct server_kind *kind;
-    struct server *server;
-};
-
-static bool query_facts(const void *arg, struct local_server_facts *facts)
+/* Returns true if another address of the configuration leads to the same server as address `i`. */
+static bool is_listed_twice(const struct servers *servers, uint32_t i)
 {
-    const struct facts_query *query = arg;
-    struct server_identity identity = {.instance = ""};
+    for (uint32_t j = 0; j < servers->n; j++)
+        if (j != i && is_same_instance(servers, i, j))
+            return true;
+    return false;
+}
+
+/* Chooses the label of address `i`. The first address may move among servers that have their own addresses, and thus
+ * their own labels. `was_listed_twice` means that it last led to such a server. */
+static void choose_label(struct servers *servers, uint32_t i, bool was_listed_twice, int64_t deadline_ms)
+{
+    struct server_record *record = &servers->records->all[i];
+    struct server_identity now = {.is_primary = false};
+    char name[SERVER_FINGERPRINT_SIZE] = "";
     struct lapse_error ignored;
-    if (!lapse_is_ok(query->kind->identify(query->server, &identity, &ignored)))
-        return false;
-    derive_facts(&identity, facts);
-    return true;
+    while (!lapse_is_ok(servers->kind->identify(servers->all[i].server, &now, &ignored)) && record->label[0] == '\0' &&
+           clock_boot_ms() < deadline_ms)
+        (void)usleep(IDENTIFY_RETRY_US);
+    if (server_fingerprint_is_known(&now.fingerprint))
+        server_fingerprint_name(&now.fingerprint, servers->n > 1, name);
+    for (uint32_t j = 1; i == 0 && j < servers->n; j++)
+        if (server_fingerprint_is_same_run(&now.fingerprint, &servers->records->all[j].server))
+            strcpy(name, "listed");
+    const bool is_same = was_listed_twice || server_record_matches(record, &now.fingerprint, servers->n > 1);
+    if (!server_record_choose_label(record, &now.fingerprint, name, is_same))
+        log_warn("cannot identify the database server; this process cannot resolve the exposures of earlier processes",
+                 LOG_STR("database", servers->config->name), LOG_STR("server", servers->all[i].name));
 }
 
-/* Records which server the locations of server `i` stand for, for a successor with another host name. */
-static void record_local_server(const struct servers *servers, uint32_t i)
+void servers_choose_labels(const struct provisioner_database *config, const char *state_directory,
+                           struct server_records *records)
 {
-    struct server_description description;
-    struct local_server local;
-    struct local_server_facts facts;
-    derive_facts(&servers->all[i].identity, &facts);
-    if (describe_server(servers, i, &description, &local))
-        local_server_record(&local, &servers->hosts->all[i], &facts);
+    struct servers servers;
+    servers_open(&servers, config, records);
+    const bool can_identify = servers.kind->identify != NULL;
+    for (uint32_t i = 0; i < servers.n; i++)
+        server_record_load(&records->all[i], can_identify ? state_directory : "", config->name,
+                           describe_server(&servers, i).text);
+    const int64_t deadline_ms = clock_boot_ms() + IDENTIFY_WAIT_MS;
+    const bool was_listed_twice = is_listed_twice(&servers, 0);
+    for (uint32_t i = servers.n; can_identify && i-- > 0;)
+        choose_label(&servers, i, i == 0 && was_listed_twice, deadline_ms);
+    servers_close(&servers);
 }
 
-void servers_add_locations(const struct provisioner_database *config, struct server_hosts *hosts,
+/* Adds the location with the server's label. Also adds it without the label, because release 0.5.0 registers that. */
+static void add_location(const struct servers *servers, uint32_t i, const char *kind, const char *name,
+                         struct server_locations *locations)
+{
+    const struct server_record *record = &servers->records->all[i];
+    const struct server_description description = describe_server(servers, i);
+    const struct point_host *host = description.is_local ? &record->host : NULL;
+    char labelled[sizeof description.text + sizeof ",server=" + sizeof record->label];
+    (void)snprintf(labelled, sizeof labelled, "%s,server=%s", description.text, record->label);
+    server_locations_add(locations, servers->config->resource, description.text, host, kind, name);
+    if (record->label[0] != '\0')
+        server_locations_add(locations, servers->config->resource, labelled, host, kind, name);
+}
+
+void servers_add_locations(const struct provisioner_database *config, struct server_records *records,
                            struct server_locations *locations)
 {
     struct servers servers;
     char accounts[ACCOUNTS_DIGEST_SIZE];
     char name[sizeof config->roles[0] + sizeof ",action=,accounts=" + sizeof accounts];
     provisioner_digest_accounts(config, accounts);
-    servers_open(&servers, config, hosts);
-    for (uint32_t i = 0; i < servers.n; i++) {
-        struct server_description description;
-        struct local_server local;
-        if (describe_server(&servers, i, &description, &local))
-            local_server_choose_host(&local, query_facts, &(struct facts_query){servers.kind, servers.all[i].server},
-                                     &hosts->all[i]);
-        else
-            point_host_read(&hosts->all[i]);
-        const struct point_host *host = description.is_local ? &hosts->all[i] : NULL;
-        for (uint32_t j = 0; i == 0 && j < config->n_roles; j++) {
-            const struct database_role *role = &config->roles[j];
-            (void)snprintf(name, sizeof name, "%s,action=%s,accounts=%s", role->name, role->action, accounts);
-            server_locations_add(locations, config->resource, description.text, host, "role", name);
-        }
-        if (i > 0) {
-            (void)snprintf(name, sizeof name, "%s,accounts=%s", servers.all[i].name, accounts);
-            server_locations_add(locations, config->resource, description.text, host, "server", name);
-        }
+    servers_open(&servers, config, records);
+    for (uint32_t i = 0; i < config->n_roles; i++) {
+        const struct database_role *role = &config->roles[i];
+        (void)snprintf(name, sizeof name, "%s,action=%s,accounts=%s", role->name, role->action, accounts);
+        add_location(&servers, 0, "role", name, locations);
+    }
+    for (uint32_t i = 1; i < servers.n; i++) {
+        (void)snprintf(name, sizeof name, "%s,accounts=%s", servers.all[i].name, accounts);
+        add_location(&servers, i, "server", name, locations);
     }
     servers_close(&servers);
+}
+
+bool servers_have_moved(const struct servers *servers)
+{
+    for (uint32_t i = 0; i < servers->n; i++)
+        if (servers->records->all[i].has_moved)
+            return true;
+    return false;
+}
+
+void servers_accept_move(struct servers *servers)
+{
+    for (struct server_record *record = servers->records->all; record < servers->records->all + servers->n; record++) {
+        record->needs_save |= record->has_moved;
+        record->has_moved = false;
+    }
+}
+
+void servers_save_records(struct servers *servers)
+{
+    for (uint32_t i = 0; i < servers->n; i++)
+        if (servers->records->all[i].needs_save)
+            server_record_save(&servers->records->all[i]);
 }
 
 /* --- Errors and findings ------------------------------------------------------------------------------------------ */
@@ -160,28 +205,6 @@ struct server *servers_primary(const struct servers *servers)
     return servers->all[servers->primary].server;
 }
 
-static bool is_same_instance(const struct servers *servers, uint32_t i, uint32_t j)
-{
-    return strcmp(servers->all[i].identity.instance, servers->all[j].identity.instance) == 0;
-}
-
-/* Returns true if another address of the configuration leads to the same server as address `i`. */
-static bool is_listed_twice(const struct servers *servers, uint32_t i)
-{
-    for (uint32_t j = 0; j < servers->n; j++)
-        if (j != i && is_same_instance(servers, i, j))
-            return true;
-    return false;
-}
-
-/* Returns true if `now` is the server `before` after a restart. Otherwise the address may have moved to another server.
- * A primary that returns on another timeline is a promoted standby. */
-static bool is_restart_of(const struct server_identity *now, const struct server_identity *before)
-{
-    return strcmp(now->endpoint, before->endpoint) == 0 && now->started_us > before->seen_us &&
-           (!now->is_primary || !before->is_primary || strcmp(now->timeline, before->timeline) == 0);
-}
-
 /* Also stops skipping followers, so that all addresses are identified while they still lead to the same servers. */
 static void begin_generation(struct servers *servers)
 {
@@ -194,7 +217,8 @@ lapse_result servers_identify(struct servers *servers, uint32_t i, struct lapse_
 {
     static const char failed_over[REMAINING_ACCESS_SIZE] =
         "the database has failed over to another server; sessions may still be open on the old one";
-    struct server_identity now = {.instance = ""}, *before = &servers->all[i].identity;
+    struct server_identity now = {.is_primary = false};
+    struct server_record *record = &servers->records->all[i];
     const struct lapse_error *unreachable = servers_last_error(servers, i);
     if (unreachable != NULL)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", unreachable->message);
@@ -206,16 +230,19 @@ lapse_result servers_identify(struct servers *servers, uint32_t i, struct lapse_
         *error = servers->all[i].last_error;
     if (!lapse_is_ok(result))
         return result;
-    const bool is_new = strcmp(before->instance, now.instance) != 0,
-               has_new_role = before->is_primary != now.is_primary;
-    if (is_new && before->instance[0] != '\0') {
-        if (!is_restart_of(&now, before) && !is_listed_twice(servers, i))
-            note_unmanaged(servers, failed_over);
-        begin_generation(servers);
+    const bool is_new = server_fingerprint_is_known(&record->server) &&
+                        !server_fingerprint_is_same_run(&record->server, &now.fingerprint);
+    const bool moves =
+        is_new && !server_record_matches(record, &now.fingerprint, servers->n > 1) && !is_listed_twice(servers, i);
+    servers->all[i].identity = now;
+    server_record_update(record, &now.fingerprint);
+    if (moves) {
+        note_unmanaged(servers, failed_over);
+        record->has_moved = true;
+        server_record_save(record);
     }
-    *before = now;
-    if (is_new || has_new_role)
-        record_local_server(servers, i);
+    if (is_new)
+        begin_generation(servers);
     return result;
 }
 

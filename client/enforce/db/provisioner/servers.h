@@ -5,22 +5,22 @@
 #define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_SERVERS_H
 
 #include "client/enforce/common/server_locations.h"
+#include "client/enforce/common/server_record.h"
 #include "client/enforce/db/provisioner/limits.h"
 #include "client/enforce/db/provisioner/server.h"
 
 #define SERVERS_MAX (1 + LIMIT_PROVISIONER_SERVERS)
 #define REMAINING_ACCESS_SIZE (LIMIT_RECEIPT_REASON + 1)
 
-/* The host that each server's locations name if its address is local (client/enforce/common/local_server.h). */
-struct server_hosts {
-    const char *state_directory; /* "" if there is none. */
-    struct point_host all[SERVERS_MAX];
+/* The servers that the locations of a database stand for, in the order of `servers.all`. */
+struct server_records {
+    struct server_record all[SERVERS_MAX];
 };
 
 struct servers {
     const struct provisioner_database *config;
     const struct server_kind *kind;
-    const struct server_hosts *hosts;
+    struct server_records *records;
     struct {
         struct server *server;
         const char *address;
@@ -42,14 +42,23 @@ struct servers {
     int64_t unmanaged_us, checked_us;
 };
 
-/* Initializes the servers without connecting. Borrows `hosts`, which servers_add_locations fills. */
-void servers_open(struct servers *servers, const struct provisioner_database *config, const struct server_hosts *hosts);
+/* Identifies the servers and fills `records`. Blocks for some seconds if a server is unreachable. */
+void servers_choose_labels(const struct provisioner_database *config, const char *state_directory,
+                           struct server_records *records);
+/* Initializes the servers without connecting. Borrows `records`. */
+void servers_open(struct servers *servers, const struct provisioner_database *config, struct server_records *records);
 void servers_close(struct servers *servers);
 /* Adds the locations that a scan of this database covers, which are each role on the first server, and each replica. A
- * scan derives accounts and roles from grants, so each location also includes the settings for that derivation.
- * Fills `hosts->all`, for which it connects to the local servers if this host's name has changed. */
-void servers_add_locations(const struct provisioner_database *config, struct server_hosts *hosts,
+ * scan derives accounts and roles from grants, so each location also includes the settings for that derivation. */
+void servers_add_locations(const struct provisioner_database *config, struct server_records *records,
                            struct server_locations *locations);
+/* Returns true if an address has moved away from a server that the locations stand for, and that no address leads
+ * to. */
+bool servers_have_moved(const struct servers *servers);
+/* Makes the locations stand for the current servers. Call it when nothing depends on a scan of the earlier ones. */
+void servers_accept_move(struct servers *servers);
+/* Writes the records that have changed to the state directory. */
+void servers_save_records(struct servers *servers);
 
 /* Returns the error of follower `i` while it is being skipped, or NULL. The primary is never skipped. */
 const struct lapse_error *servers_last_error(const struct servers *servers, uint32_t i);

@@ -1,6 +1,5 @@
 #include "client/enforce/db/proxy/pg_servers.h"
 
-#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -149,22 +148,16 @@ static bool find_problem(struct pg_server *pg_server, const struct proxy_databas
 
 static bool identify_server(struct pg_server *pg_server, struct lapse_error *error)
 {
-    static const char sql[] =
-        "select concat_ws(' ', case when pg_is_in_recovery() then 'standby'"
-        " else left(pg_walfile_name(pg_current_wal_lsn()), 8) end,"
-        " concat(host(inet_server_addr()), ':', current_setting('port')), extract(epoch from stats_reset),"
-        " floor(extract(epoch from clock_timestamp() - pg_postmaster_start_time()) * 1000)) from pg_stat_archiver";
-    char max[16], facts[160];
-    int64_t uptime_ms;
+    struct server_fingerprint *fingerprint = &pg_server->fingerprint;
+    char max[16], facts[SERVER_FINGERPRINT_SIZE];
     if (!pg_server_query(pg_server, pg_server_identity, NULL, 0, pg_server->identity, sizeof pg_server->identity,
                          error) ||
-        !pg_server_query(pg_server, sql, NULL, 0, facts, sizeof facts, error) ||
+        !pg_server_query(pg_server, pg_fingerprint, NULL, 0, facts, sizeof facts, error) ||
         !pg_server_query(pg_server, pg_prepared_max, NULL, 0, max, sizeof max, error))
         return false;
-    if (sscanf(facts, "%15s %63s %31s %" SCNd64, pg_server->line, pg_server->endpoint, pg_server->statistics,
-               &uptime_ms) != 4)
+    if (!server_fingerprint_parse(facts, fingerprint))
         return lapse_is_ok(lapse_fail(error, LAPSE_UNAVAILABLE, "cannot identify the server from \"%s\"", facts));
-    pg_server->started_ms = clock_boot_ms() - uptime_ms;
+    pg_server->started_ms = clock_boot_ms() - (fingerprint->seen_us - fingerprint->started_us) / 1000;
     pg_server->prepares = max[0] != '\0';
     return true;
 }
@@ -213,21 +206,16 @@ bool pg_server_has_same_origin(const struct pg_server *a, const struct pg_server
 
 bool pg_server_was_standby(const struct pg_server *pg_server)
 {
-    return strcmp(pg_server->line, "standby") == 0;
+    return !server_fingerprint_has_timeline(&pg_server->fingerprint);
 }
 
 /* Returns true if `fresh` is the same server after a restart, which has rolled back its transactions and closed all
- * sessions. It must have started after `old` last responded. It must also be the primary of the same timeline, or
- * have the same data directory, or the same address among several configured servers. A single configured address
- * proves nothing, because a failover may move it. */
+ * sessions. It must have started after `old` last responded. */
 static bool has_restarted(struct pg_server *old, const struct pg_server *fresh)
 {
-    const bool is_same_primary = strcmp(old->line, fresh->line) == 0 && !pg_server_was_standby(old);
-    const bool is_same_directory = strcmp(old->statistics, fresh->statistics) == 0;
-    const bool is_same_address =
-        old->at[0] != '\0' && strcmp(old->at, fresh->at) == 0 && strcmp(old->endpoint, fresh->endpoint) == 0;
-    return pg_server_has_same_origin(old, fresh) && fresh->started_ms >= old->running_ms &&
-           (is_same_primary || is_same_directory || is_same_address) && !is_alive(old);
+    const bool is_listed = old->at[0] != '\0' && strcmp(old->at, fresh->at) == 0;
+    return server_fingerprint_is_restart(&old->fingerprint, &fresh->fingerprint, is_listed) &&
+           fresh->started_ms >= old->running_ms && !is_alive(old);
 }
 
 static struct pg_server *find_slot(struct pg_servers *pg_servers, const struct pg_server *fresh)

@@ -6,21 +6,19 @@
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_PG_SERVERS_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_PG_SERVERS_H
 
+#include "client/enforce/common/server_fingerprint.h"
 #include "client/enforce/db/proxy/server.h"
 
 #define PG_SERVERS_MAX 8
 
 struct pg_server {
-    PGconn *connection; /* NULL if the connection is lost or was never opened. */
-    char identity[96];  /* Result of pg_server_identity, or "" if this slot is unused. */
-    char line[16];      /* PostgreSQL timeline, which changes when a standby is promoted. */
-    char at[300];       /* HOST:PORT, if several servers are configured. */
-    char endpoint[64];  /* The server's own IP address and port. */
-    /* When the server's statistics were created. They survive a clean shutdown, but not a crash or a base backup. */
-    char statistics[32];
-    int64_t started_ms;      /* The server started no later than this time. */
-    int64_t running_ms;      /* The server was still running at or after this time. */
-    bool is_replaced;        /* `at` now leads to a different server. */
+    PGconn *connection;                    /* NULL if the connection is lost or was never opened. */
+    char identity[96];                     /* Result of pg_server_identity, or "" if this slot is unused. */
+    char at[300];                          /* HOST:PORT, if several servers are configured. */
+    struct server_fingerprint fingerprint; /* As of when the connection was opened. */
+    int64_t started_ms;                    /* The server started no later than this time. */
+    int64_t running_ms;                    /* The server was still running at or after this time. */
+    bool is_replaced;                      /* `at` now leads to a different server. */
     uint32_t n_publications; /* Number of times that this connection has published its claims (claims.h). */
     bool prepares;           /* Prepared transactions, which outlive their session, are enabled. */
     bool keeps_locks; /* The connection holds the locks that a termination needs (pg_locks.h) in an open transaction. */

@@ -41,7 +41,6 @@ struct proxy {
     uv_poll_t watchdogs[LIMIT_PROXY_DATABASES];
     uint32_t n_watchdogs;
     struct scanner *scanners[LIMIT_PROXY_DATABASES];
-    struct scan *scans[LIMIT_PROXY_DATABASES];
     _Atomic(int64_t) scan_requested_us; /* when the guard requested the pending scan; 0: none is pending */
     int64_t drain_until_ms;             /* Sessions whose termination is not verified delay the exit until this time. */
     bool has_checked, watchdog_died;
@@ -90,7 +89,7 @@ static void step_scans(struct proxy *proxy)
     bool is_complete = requested_us != 0;
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++) {
         struct open_roles *open_roles = proxy->host.upstreams[i].open_roles;
-        struct scan *scan = proxy->scans[i];
+        struct scan *scan = proxy->host.upstreams[i].scan;
         open_roles_release(open_roles, scan_verified_us(scan));
         if (scan_locations_verified_us(scan) < requested_us || open_roles_need_scan(open_roles))
             scan_step(scan, &proxy->host, requested_us);
@@ -312,10 +311,10 @@ static lapse_result start_point(struct proxy *proxy, const struct proxy_config *
     if (config->point.state_directory[0] != '\0' && own_directory_create(config->point.state_directory))
         proxy->host.backend_file = backend_file_open(config->point.state_directory);
     for (uint32_t i = 0; i < config->n_databases; i++)
-        proxy->scans[i] = scan_new(config, i, proxy->host.backend_file);
+        proxy->host.upstreams[i].scan = scan_new(config, i, proxy->host.backend_file);
     for (uint32_t i = 0; i < config->n_databases; i++) {
         scope[i] = config->databases[i].resource;
-        scan_add_locations(proxy->scans[i], &locations);
+        scan_add_locations(proxy->host.upstreams[i].scan, &locations);
     }
     server_locations_fit(&locations);
     const struct point_options options = {
@@ -421,7 +420,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         statement_log_close(upstreams[i].log);
         worker_pool_end(upstreams[i].logins);
         worker_pool_free(upstreams[i].logins);
-        scan_free(proxy->scans[i]);
+        scan_free(upstreams[i].scan);
         open_roles_free(upstreams[i].open_roles);
     }
     backend_file_close(proxy->host.backend_file);

@@ -15,7 +15,7 @@
 
 /* Interval between the steps of a scan that has to wait. It allows each watchdog to publish twice. */
 #define RETRY_MS 1000
-/* Interval between scans while an address leads to another server than that of its locations. */
+/* Interval between scans after an address has led to another server than that of its locations. */
 #define MOVED_RETRY_MS 10000
 /* Time for which a backend of unknown origin may remain unclaimed. It exceeds the time after which a proxy closes the
  * sessions of a disconnected watchdog: the TCP timeout, one attempt to connect, and the watchdog's LOST_MS. */
@@ -30,7 +30,7 @@ enum scan_phase { SCAN_LISTING, SCAN_TERMINATING, SCAN_ROLLING_BACK, SCAN_DONE }
 
 struct scanned_server {
     struct proxy_location location;
-    bool has_moved; /* The backends were listed on another server than that of the location. */
+    bool has_moved; /* The address had led to another server than that of the location by the last listing. */
     enum scan_phase phase;
     char identity[96]; /* The server on which the backends were listed. */
     char *pids;        /* The listed backends that are not accounted for yet, as an array. */
@@ -47,6 +47,8 @@ struct scan {
     pthread_t identification;
     int64_t started_us; /* 0: no scan is running */
     _Atomic(int64_t) verified_us, locations_verified_us;
+    struct worker_job save_job;
+    _Atomic(bool) is_saving;
     struct worker_job job;
     _Atomic(bool) is_working; /* the worker owns `started_us` and the members below */
     struct proxy_database database;
@@ -304,7 +306,7 @@ static void run_step(struct worker_job *job)
     }
     if (is_done && has_moved)
         (void)lapse_fail(&error, LAPSE_UNAVAILABLE,
-                         "an address now leads to another server than the one that this process has registered; "
+                         "an address has led to another server than the one that this process has registered; "
                          "restart the proxy");
     const bool has_error = (has_failed || (is_done && has_moved)) && error.message[0] != '\0';
     if (has_error && strcmp(error.message, scan->logged.message) != 0)
@@ -322,6 +324,14 @@ static void run_step(struct worker_job *job)
         scan->started_us = 0;
     }
     scan->is_working = false;
+}
+
+static void save_locations(struct worker_job *job)
+{
+    struct scan *scan = CONTAINER_OF(job, struct scan, save_job);
+    for (uint32_t i = 0; i < scan->n_servers; i++)
+        proxy_location_save(&scan->servers[i].location);
+    scan->is_saving = false;
 }
 
 /* Runs on a thread of its own, so that the timeouts of several databases do not add up. */
@@ -344,6 +354,7 @@ struct scan *scan_new(const struct proxy_config *config, uint32_t database, cons
     scan->index = database;
     scan->backend_file = backend_file;
     scan->job.run = run_step;
+    scan->save_job.run = save_locations;
     for (const char *rest = scan->registered->server; next_address(scan->registered, &rest, location.address);) {
         ARRAY_GROW(scan->servers, scan->n_servers, scan->capacity);
         scan->servers[scan->n_servers++] = (struct scanned_server){.location = location};
@@ -363,8 +374,10 @@ void scan_free(struct scan *scan)
 {
     if (scan == NULL)
         return;
-    for (uint32_t i = 0; i < scan->n_servers; i++)
+    for (uint32_t i = 0; i < scan->n_servers; i++) {
+        proxy_location_close(&scan->servers[i].location);
         free(scan->servers[i].pids);
+    }
     free(scan->servers);
     free(scan);
 }
@@ -393,6 +406,20 @@ void scan_step(struct scan *scan, const struct session_host *host, int64_t since
     scan->is_working = true;
     if (!worker_pool_submit(upstream->logins, &scan->job))
         scan->is_working = false;
+}
+
+void scan_note_server(struct scan *scan, struct worker_pool *workers, const char *report)
+{
+    struct server_fingerprint server;
+    bool needs_save = false;
+    CHECK(server_fingerprint_parse(report, &server));
+    for (uint32_t i = 0; i < scan->n_servers; i++) {
+        struct proxy_location *location = &scan->servers[i].location;
+        if (scan->n_servers == 1 || strcmp(location->address, strchr(report, '@') + 1) == 0)
+            needs_save |= proxy_location_note(location, &server);
+    }
+    if (needs_save && !atomic_exchange(&scan->is_saving, true) && !worker_pool_submit(workers, &scan->save_job))
+        scan->is_saving = false;
 }
 
 int64_t scan_verified_us(const struct scan *scan)

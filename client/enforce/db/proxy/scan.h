@@ -27,9 +27,12 @@ void scan_add_locations(struct scan *scan, struct server_locations *locations);
 void scan_free(struct scan *scan);
 /* Continues the running scan, unless that started before `since_us`; otherwise starts one. Call it periodically. */
 void scan_step(struct scan *scan, const struct session_host *host, int64_t since_us);
+/* Notes the server of a new session, from the report WATCHDOG_SEEN. Call it before the session starts. It may save the
+ * server's record on one of `workers`. */
+void scan_note_server(struct scan *scan, struct worker_pool *workers, const char *report);
 /* Returns when the last successful scan started; 0: none has succeeded. */
 int64_t scan_verified_us(const struct scan *scan);
-/* Like scan_verified_us, but counts only scans in which each address has led to the server of its locations. */
+/* Like scan_verified_us, but counts only scans in which each address has always led to the server of its locations. */
 int64_t scan_locations_verified_us(const struct scan *scan);
 
 #endif

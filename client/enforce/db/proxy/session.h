@@ -24,6 +24,7 @@
 #include "client/enforce/db/proxy/watchdog.h"
 #include "net/tls/tls.h"
 
+struct scan;
 struct session;
 TAILQ_HEAD(session_list, session);
 
@@ -33,6 +34,7 @@ struct upstream {
     struct statement_log *log; /* NULL if statements are not logged. */
     struct worker_pool *logins;
     struct open_roles *open_roles;
+    struct scan *scan;
 };
 
 /* A reference-counted configuration, which lives as long as any session that started with it. */

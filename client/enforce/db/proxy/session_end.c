@@ -14,6 +14,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "client/enforce/db/proxy/scan.h"
 #include "client/enforce/db/proxy/session_internal.h"
 #include "net/tcp_socket.h"
 #include "proto/grant/reasons.h"
@@ -182,6 +183,7 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
 {
     struct session *session = arg;
     if (report == WATCHDOG_SEEN) {
+        scan_note_server(session->upstream->scan, session->upstream->logins, why);
         update_deadline(session);
         if (session->state == SESSION_LOGIN)
             session_serve(session);

@@ -32,7 +32,9 @@ void watchdog_stop(struct watchdog *watchdog);
 enum watchdog_report_kind {
     WATCHDOG_READY,
     WATCHDOG_NOT_READY,
-    WATCHDOG_SEEN, /* The backend was found. */
+    /* The backend was found. `why` has the fingerprint of its server, "@", and the server's address if several servers
+     * are configured. */
+    WATCHDOG_SEEN,
     /* The backend was not found, and `why` has the reason. The watchdog no longer tracks the session. */
     WATCHDOG_UNSEEN,
     /* The backend cannot be terminated now or has left remnants, as `why` explains. The watchdog retries. */

@@ -183,6 +183,17 @@ static bool is_in_table(int pid)
     return getsid(pid) == pid;
 }
 
+static void report_seen(struct state *state, const struct backend *backend)
+{
+    const struct pg_server *pg_server = server_of(state, backend);
+    struct server_fingerprint fingerprint = pg_server->fingerprint;
+    char text[SERVER_FINGERPRINT_SIZE], why[LAPSE_ERROR_MESSAGE_SIZE];
+    fingerprint.seen_us = (int64_t)(strtod(backend->since, NULL) * 1e6);
+    server_fingerprint_format(&fingerprint, text);
+    (void)snprintf(why, sizeof why, "%.200s@%s", text, pg_server->at);
+    queue_report(state, WATCHDOG_SEEN, backend->session, why);
+}
+
 /* Searches one server for new sessions, by the backend's PID and the ID that the proxy chose for the session. */
 static void find_new_on(struct state *state, int pg_server)
 {
@@ -212,7 +223,7 @@ static void find_new_on(struct state *state, int pg_server)
                 memcpy(backend->since, seen.since, sizeof seen.since);
                 backend->in_table = proxy_database_is_local(state->database) && is_in_table(seen.pid);
                 state->pg_servers.items[pg_server].n++;
-                queue_report(state, WATCHDOG_SEEN, backend->session, "");
+                report_seen(state, backend);
             }
     }
 }
