@@ -36,7 +36,7 @@ class Plan(unittest.TestCase):
         return {str(path.relative_to(self.dir)): path.read_text() for path in self.dir.rglob("*") if path.is_file()}
 
     def test_the_generated_files_are_valid(self):
-        self.plan(*HOSTS, *MORE)
+        self.plan(*HOSTS, *MORE, "--agent", "web1.example.org/web/*")
         for name, text in self.files().items():
             self.assertNotRegex(text, "@[A-Z_]+@", name)
         self.assertRegex(
@@ -49,7 +49,8 @@ class Plan(unittest.TestCase):
             "-P",
             "SCRIPTDIR",
             self.dir / "run.sh",
-            *(self.dir / part / "install.sh" for part in ("node1", "backup", "orders-db")),
+            *(self.dir / part / "install.sh" for part in ("node1", "backup", "orders-db", "agent-web1.example.org")),
+            self.dir / "restore.sh",
         )
 
     def test_concurrent_changes_of_a_plan_are_all_kept(self):
@@ -69,6 +70,7 @@ class Plan(unittest.TestCase):
             ["--name", "a b", "a.org"],
             ["a.org", "--backup=-oProxyCommand=id"],
             ["a.org", "--database", "db.org/x'--"],
+            ["a.org", "--agent", "web.org/x'$(id)"],
             ["a.org", "--metrics-from", "1&id"],
         ):
             self.plan(*args, refused="is invalid")
@@ -128,6 +130,33 @@ class Plan(unittest.TestCase):
             "members=1=lapse1.example.org:7401,2=lapse2.example.org:7401,3=lapse3.example.org:7401\n",
             once["node1/install.sh"],
         )
+
+    def test_agents_with_one_scope_share_their_settings_but_not_their_id(self):
+        self.plan(*HOSTS, "--agent", "web1.example.org/web/*")
+        with open(self.dir / "agent-web1.example.org/agent.conf", "a") as config:
+            config.write("[log]\nlevel = warn\n")
+        self.plan("--agent", "web1.example.org/web/*,web2.example.org/web/*", "--agent", "[2001:db8::1]/api/*")
+        files = self.files()
+        self.assertRegex(files["agent-web2.example.org/agent.conf"], r"(?s)\nid = agent-web2.example.org\n.*= warn")
+        self.assertRegex(files["agent-2001-db8--1/agent.conf"], r"(?s)\nscope = api/\*\n.*\nlisten = \[::\]:7482\n")
+        self.assertIn('"web2.example.org:7482", "[2001:db8::1]:7482"]', files["prometheus.yml"])
+        self.plan("--agent", "web1.example.org/api/*", refused="already has an agent")
+        self.plan("--agent", "x" * 59 + "/api/*", refused="at most 58 characters")
+        self.assertEqual(self.files(), files)
+
+    def test_a_removed_part_is_not_added_again_before_it_is_uninstalled(self):
+        self.plan(*HOSTS, *MORE, "--database", "db1.example.org/stock,db2.example.org/other")
+        for part in "node1", "stock-db", "..":
+            self.plan("--remove", part, refused="has no agent, proxy or backup")
+        for _ in range(2):
+            self.plan("--remove", "orders-db/", "--remove", "backup")
+        files = self.files()
+        self.assertRegex(files["plan.conf"], r"(?s)\ndatabases=db2.example.org/other\n.*\nbackup=\n")
+        self.assertEqual(files["retiring/orders-db/host"], "db1.example.org")
+        self.assertIn(
+            "still being removed", run(LAPSE, "cluster", "plan", "--out", self.dir, *MORE, check=False).stderr
+        )
+        self.assertEqual(self.files(), files)
 
     def test_the_signer_takes_only_the_key_of_a_request_and_needs_the_passphrase(self):
         self.plan(HOSTS[0])
@@ -201,7 +230,9 @@ class Replacement(unittest.TestCase):
         for node in 1, 2, 22:
             self.issue(node)
         run(LAPSE, "cluster", "plan", "--out", self.dir, "--replace", HOSTS[1], "lapse4.example.org")
-        (self.work / "ssh").write_text(f"mkdir -p {self.work}/machines/$1 && tar -xC {self.work}/machines/$1\n")
+        (self.work / "ssh").write_text(
+            f"cd {self.work}; [ ! -e $1.down ] || exit 255; mkdir -p machines/$1 && tar -xC machines/$1\n"
+        )
 
     def issue(self, node):
         run(LAPSE, "pki", "issue", f"lapse/node/{node}", "--dir", self.pki, "--name", f"node{node}")
@@ -241,6 +272,19 @@ class Replacement(unittest.TestCase):
         for key in "ca.key", "login-ca.key":  # A later run needs no CA key.
             (self.pki / key).unlink()
         self.revoke(0)
+
+    def test_an_unreachable_machine_is_listed_and_does_not_delay_the_crls_of_the_others(self):
+        (self.work / f"{HOSTS[0]}.down").touch()
+        self.assertEqual(re.findall(r"(?m)^  (\S+): \S+ is unreachable", self.revoke(1).stderr), ["node1"])
+        self.assertIn("X509 CRL", (self.work / "machines/backup.example.org/ca.pem").read_text())
+        (self.work / f"{HOSTS[0]}.down").unlink()
+        self.revoke(0)
+        self.assertEqual(self.revoked(), self.CERTIFICATES | self.SIGNERS)
+
+    def test_a_replaced_node_keeps_its_certificates_while_the_quorum_may_need_it(self):
+        (self.dir / "removed/node2/member").touch()
+        self.assertIn("removed/node2: its certificates are not revoked", self.revoke(1).stderr)
+        self.assertEqual(self.revoked(), set())
 
     def test_a_certificate_whose_ca_key_is_offline_is_reported_until_it_is_revoked(self):
         (self.pki / "ca.key").rename(self.work / "ca.key")

@@ -203,9 +203,12 @@ END
     mv "$work/kills.new" "$work/kills"
     runs=$((runs + 1)) steps=''
     # Repeating the finished steps takes most of the time, so only every tenth run repeats them. The other runs start at the step that was killed.
-    ((runs % 10 == 0)) || steps=$(grep -o "$(<"$work/admin/disk/root/step").*" <<<'keys prepare sign nodes others revoke check')
+    # After a kill on another machine, run.sh has continued, so all steps are repeated.
+    ((runs % 10 == 0)) || grep -q 'this work remains' "$work/printed" ||
+      steps=$(grep -o "$(<"$work/admin/disk/root/step").*" <<<'keys prepare sign nodes others revoke check')
   done
-  [ $runs -gt 40 ] && [ -d "$work/lapse1/disk/root/apt-killed" ] || die "only $runs runs: the interruptions don't work"
+  [ "$(wc -l <"$work/kills")" -gt 40 ] && [ -d "$work/lapse1/disk/root/apt-killed" ] ||
+    die "too few kills: the interruptions don't work"
   say "run.sh finished in run $runs"
   in_plan <<<./run.sh >"$work/printed" 2>&1 || die "repeating all steps failed: $(tail -n 20 "$work/printed")"
   first_select

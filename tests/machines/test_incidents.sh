@@ -121,14 +121,29 @@ machine_kill lapse3
 runbook $incidents "A majority is gone" | admin | tee "$work/printed"
 [ "$(grep -c unreachable "$work/printed")" = 2 ] || die "the status does not show the lost nodes"
 runbook $restore "Restore from a surviving node" | admin
-until_true ready lapse1
-runbook $restore "Review and open the cluster" | admin
+! admin <<<./run.sh || die "run.sh has continued although the restore awaits its review"
+! runbook $restore "Review and open the cluster" | admin || die "it opened although old nodes may be running"
+refused_with "lapse cluster open" || die "the cluster is open before the review"
+! admin <<<'./run.sh open --old-nodes-stopped' || die "run.sh has succeeded although two nodes are missing"
 resolve_exposures
 ! may || die "a grant has survived that may have been revoked"
 # Simulates an operator who disabled these nodes while they had no network.
 rm "$work"/lapse[23]/disk/etc/systemd/system/multi-user.target.wants/lapsed.service
 machines_start lapse2 lapse3
-runbook $restore "Add the other nodes" | admin
+admin <<<./run.sh
+on_machine lapse2 <<<'ls /var/lib/lapse/.before-restore-*/audit' || die "the old data is gone"
+ask
+until_true may
+
+say "All operators are locked out"
+admin <<'END'
+lapse cluster roles set user:oncall operator
+lapse cluster roles set user:operator --remove --cert pki/oncall-new.pem --key pki/oncall-new.key
+END
+runbook $incidents "All operators are locked out" | admin
+runbook $restore "Review and open the cluster" | admin
+resolve_exposures
+admin <<<'lapse cluster roles set user:operator operator approver'
 ask
 until_true may
 
@@ -136,15 +151,10 @@ say "All nodes are lost: from a backup"
 runbook docs/operations/backup.md "Schedule nightly backups" | admin
 runbook docs/operations/backup.md "Verify the backups" | admin | tee "$work/printed"
 grep -q '^grants .* 1 in force' "$work/printed" || die "the backup lacks dev1's grant"
-for node in lapse1 lapse2 lapse3; do on_machine "$node" <<<'systemctl stop lapsed'; done
-machine_wipe lapse1
-machine_wipe lapse2
-runbook $restore "Prepare replacement machines" | sed 's/ node3//' | admin
+for node in lapse1 lapse2 lapse3; do machine_wipe "$node"; done
 runbook $restore "Restore from a backup" | admin
-until_true ready lapse1
 runbook $restore "Review and open the cluster" | admin
 resolve_exposures
-runbook $restore "Add the other nodes" | admin
 ask
 until_true may
 admin <<<./run.sh

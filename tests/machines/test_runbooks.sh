@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Usage: tests/machines/test_runbooks.sh [DIR [OLD]]
 #
-# Runs the commands of the runbooks in docs/operations/ unchanged on Debian machines (tests/machines/machines.sh). Meanwhile, one user works in a
-# database, and other grants are issued and revoked. DIR has the packages (default: build-packages, the output of scripts/package). OLD has the
-# packages of the previous release, which are upgraded (default: DIR). The script requires root and takes several minutes.
+# Runs the commands of the runbooks in docs/operations/ unchanged on Debian machines (tests/machines/machines.sh).
+# Meanwhile, one user works in a database, five agents check that user's access to a web service, and other grants are
+# issued and revoked. DIR has the packages (default: build-packages, the output of scripts/package). OLD has the
+# packages of the previous release, which are upgraded (default: DIR). The script requires root, and takes ten minutes
+# or more.
 
 # shellcheck disable=SC2016 # Other shells expand these variables.
 set -euo pipefail
@@ -13,6 +15,7 @@ set -euo pipefail
 case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
+webs=(web{1..5}) checking=()
 new=${1:-$root/build-packages} old=${2:-${1:-$root/build-packages}}
 
 # Runs a section of a runbook on the administration machine.
@@ -64,6 +67,142 @@ END
   wait "$revoking" || die "access could not be given or revoked meanwhile: $(tail -n 5 "$work/revocations")"
   tail -n 1 "$work/revocations"
   dev1_is_working
+  no_check_was_denied
+}
+
+# Requests a grant for dev1, and waits until these agents allow it.
+agents_allow_dev1() {
+  local web
+  in_plan <<'END'
+grant=$(lapse request --resource web/reports --action read --duration 1h --reason "report" --output id --profile dev1)
+lapse approve "$grant"
+END
+  for web in "$@"; do
+    on_machine "$web" <<END
+apt-get install --yes curl >/dev/null
+timeout 2m sh -c 'until $check $check_url | grep -q "permit.: *true"; do sleep 0.2; done'
+END
+  done
+}
+check='curl -sSN --unix-socket /run/lapse-agent/http.sock --json @/root/check.json -w "\n"'
+check_url=http://localhost/v1/check
+
+# Verifies that each agent is still checking, and has allowed all checks.
+no_check_was_denied() {
+  local web
+  for web in "${checking[@]}"; do
+    on_machine "$web" <<'END' || die "$web has denied a valid check, or has stopped checking"
+timeout 1m tail -n 0 -f checks | grep -q . || exit
+! head -n "$(wc -l <checks)" checks | grep -v '"permit": *true' | sort | uniq -c | grep .
+END
+  done
+}
+
+# Runs a script in the plan, which must fail and list exactly these parts as remaining.
+leaves() {
+  ! in_plan >"$work/printed" 2>&1 || die "run.sh has succeeded without $*"
+  [ "$(sed -n '/this work remains/,$s/^  \([^:]*\): .*/\1/p' "$work/printed" | xargs)" = "$*" ] ||
+    die "run.sh should list $*: $(tail -n 20 "$work/printed")"
+}
+
+# Prints the fingerprint of each key that the plan has installed on these machines.
+keys_on() {
+  local name
+  for name in "$@"; do sha256sum "$work/$name"/disk/etc/lapse/*.key; done | cut -c -64 | sort
+}
+
+add_agents() {
+  local web
+  machines_start "${webs[@]}"
+  follow ../guides/enforcement.md "Deploy agents with a cluster plan"
+  in_plan <<<"lapse cluster plan --out . $(printf -- "--agent '%s.example.org/web/*' " "${webs[@]:1}"); ./run.sh"
+  in_plan <<<'[ "$(lapse points | grep -c "^agent-.* registered ")" = 5 ] && ! ls pki/agent-*.key 2>/dev/null'
+  for web in "${webs[@]}"; do
+    echo '{"subject": "user:dev1", "resource": "web/reports", "action": "read"}' >"$work/$web/disk/root/check.json"
+  done
+  agents_allow_dev1 "${webs[@]}"
+  checking=("${webs[@]}")
+  for web in "${webs[@]}"; do # curl sends one request for each number, and does not send the fragment.
+    on_machine "$web" <<<"$check --rate 10/s '$check_url#[1-999999]' >checks 2>&1 &"
+  done
+}
+
+renew_without_lapse1() {
+  local before pid running=(lapse2 lapse3 db1 backup "${webs[@]}")
+  say "renewing all certificates, and revoking one, while lapse1 is down"
+  before=$(keys_on lapse1 "${running[@]}"; sha256sum <"$work/admin/disk/root/prod/pki/operator.key" | cut -c -64)
+  pid=$(on_machine lapse2 <<<'systemctl show -p MainPID lapsed')
+  machine_kill lapse1
+  leaves node1 <<<"echo '# A change that requires a restart.' >>node2/lapsed.conf; ./run.sh renew"
+  [ "$(on_machine lapse2 <<<'systemctl show -p MainPID lapsed')" = "$pid" ] || die "a restart has cost the quorum"
+  ! keys_on "${running[@]}" | grep -Fx "$before" || die "a running machine has its old key"
+  leaves node1 <<<'lapse pki issue user/stolen; lapse pki revoke pki/stolen.pem; ./run.sh revoke'
+  is_rejected_by lapse2
+  keys_on "${running[@]}" >"$work/renewed"
+  machines_start lapse1
+  in_plan <<<./run.sh | grep 'node2 was restarted'
+  is_rejected_by lapse1
+  ! { keys_on lapse1; sha256sum <"$work/admin/disk/root/prod/pki/operator.key" | cut -c -64; } | grep -Fx "$before" ||
+    die "lapse1 or the operator has the old key"
+  keys_on "${running[@]}" | cmp - "$work/renewed" || die "the second run has renewed other keys again"
+}
+
+is_rejected_by() {
+  in_plan <<END || die "$1 accepts a revoked certificate"
+export LAPSE_ENDPOINTS=$1.example.org:7400 LAPSE_CA_FILE=pki/ca.pem
+timeout 1m sh -c 'until lapse whoami --cert pki/stolen.pem --key pki/stolen.key --timeout 2s 2>&1 |
+  grep "refused the handshake"; do sleep 0.2; done'
+END
+}
+
+# The machines have no other site, so the copy program copies to a directory. It fails until that directory exists.
+copy_backups() {
+  local confirmed='exec 3<>/dev/tcp/lapse3/7402; printf "GET /metrics HTTP/1.0\r\n\r\n" >&3
+    grep "^lapse_last_audit_backup.* [1-9]" <&3'
+  say "backup.md: Copy the backups to another site"
+  runbook docs/operations/backup.md "Copy the backups to another site" |
+    sed 's,^exec rsync .*,exec cp -a "$1/." /srv/offsite/prod,' | leaves backup
+  ! on_machine admin <<<"$confirmed" || die "a failed copy was confirmed"
+  on_machine backup <<'END'
+install -d -o lapse-backup /srv/offsite /etc/systemd/system/lapse-audit-backup.service.d
+printf '[Service]\nReadWritePaths=/srv/offsite\n' >/etc/systemd/system/lapse-audit-backup.service.d/offsite.conf
+systemctl daemon-reload
+END
+  in_plan <<<'./run.sh others'
+  on_machine admin <<<"$confirmed" || die "the copy was not confirmed"
+  on_machine backup <<<'cd /srv/offsite/prod/audit/epoch-1; lapse audit verify . --keys keys'
+}
+
+remove_agent() {
+  checking=("${webs[@]:1}")
+  follow ../guides/enforcement.md "Remove an enforcement point from a plan"
+  on_machine web1 <<<'! systemctl is-active lapse-agent && [ ! -e /etc/lapse/agent.key ]' || die "the agent remains"
+  in_plan <<'END' || die "the removed agent has its role or a valid certificate"
+! lapse cluster roles list | grep agent-web1 || exit 1
+scp web2:/etc/lapse/ca.pem ../installed.pem
+set -- pki/before/agent-web1.*
+[ "$(openssl verify -crl_check -CAfile ../installed.pem "$@" 2>&1 | grep -c 'certificate revoked')" -gt 0 ]
+! openssl verify -crl_check -CAfile ../installed.pem "$@" 2>&1 | grep ': OK'
+END
+}
+
+# The latest backup is from before the replacement of node 2, so the restored cluster has other nodes than the plan.
+restore_cluster() {
+  local page=docs/operations/restore.md node id
+  say "a majority is lost"
+  ! in_plan <<<'./run.sh restore backup' || die "a working cluster was restored"
+  on_machine backup <<<'systemctl start lapse-audit-backup'
+  for node in lapse1 lapse3 lapse5; do machine_wipe "$node"; done
+  follow restore.md "Restore from a backup"
+  printed 'subject:user:dev1'
+  in_plan <<<'lapse cluster status' | grep -q 'for operators only' || die "the cluster is open before the review"
+  follow restore.md "Review and open the cluster"
+  id=$(in_plan <<<'lapse exposures' | awk '/ RESTORE / { print $1 }')
+  runbook $page "Resolve the exposures" | sed "s/ 4711 / $id /" | in_plan
+  in_plan <<<'lapse cluster status --voters 5; lapse locks | grep subject:user:dev1' || die "the offboarding was lost"
+  on_machine lapse4 <<<'ls /var/lib/lapse/.before-restore-*/audit' || die "the old data is gone"
+  in_plan <<<'lapse unlock subject:user:dev1; lapse cluster roles set user:dev1 requester'
+  agents_allow_dev1 "${checking[@]}"
 }
 
 dev1_gets_access() {
@@ -136,7 +275,9 @@ mkdir "$work/admin/disk/root/prod/new"
 for package in lapse lapse-server lapse-agent; do
   as_next_release "$new/$package"_[0-9]*.deb "$work/admin/disk/root/prod/new"
 done
-while_revoking follow upgrade.md "Upgrade the packages" 1 3
+while_revoking follow upgrade.md "Upgrade the packages" 1
+in_plan <<<'scp -r new backup:; ssh backup "apt-get install --yes ./new/lapse_*.deb ./new/lapse-server_*.deb"'
+while_revoking follow upgrade.md "Upgrade the packages" 3
 printed '^3 .* voter +(self|connected)'
 for node in lapse1 lapse2 lapse3; do
   on_machine "$node" <<<"dpkg-query -W lapse-server | grep next"
@@ -145,7 +286,9 @@ follow upgrade.md "Upgrade the packages" 2
 dev1_works
 follow upgrade.md "Raise the feature level"
 
-while_revoking follow certificates.md "Renew certificates"
+while_revoking add_agents
+copy_backups
+while_revoking renew_without_lapse1
 follow certificates.md "Replace the CA" 1 2
 while_revoking follow certificates.md "Renew certificates"
 in_plan <<'END'
@@ -173,7 +316,6 @@ printed '^3 +lapse3.example.net.* voter +(self|connected)'
 say "lapse2 is lost"
 machine_kill lapse2
 machines_start lapse4 lapse5 lapse6
-in_plan <<<'lapse cluster plan --out . --packages new' >/dev/null
 runbook docs/operations/replace-node.md "Replace a node" | sed 's/lapse2.example.org/lapse2.example.net/' >"$work/replace" # The new machine has another host name.
 while_revoking eval 'in_plan <"$work/replace"'
 follow replace-node.md "Verify the replacement"
@@ -185,6 +327,7 @@ END
 done
 while_revoking follow replace-node.md "Add nodes"
 in_plan <<<'lapse cluster status --voters 5'
+while_revoking remove_agent
 
 follow users.md "Remove a user"
 on_machine db1 <<'END' || die "dev1 still works in the database"
@@ -192,4 +335,5 @@ cd /
 sessions=$(runuser -u postgres -- psql -XAtc "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'lapse:%'")
 [ "$sessions" = 0 ]
 END
+restore_cluster
 say "the runbooks work"

@@ -36,9 +36,9 @@ static lapse_result init_plan(const struct cli *cli, struct plan *plan, struct l
     uint8_t token[8];
     char last[PATH_MAX];
     const char *dir = cli_text(cli, "out"), *name = cli_text(cli, "name"), *domain = cli_text(cli, "domain");
-    if (cli_given(cli, "add") || cli_given(cli, "replace") || cli->n_operands == 0)
+    if (cli_given(cli, "add") || cli_given(cli, "replace") || cli_given(cli, "remove") || cli->n_operands == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "%s has no plan yet; specify the nodes' hosts, without --add or --replace", dir);
+                          "%s has no plan yet; specify the nodes' hosts, without --add, --replace or --remove", dir);
     if (has_files(dir))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has files, but no plan.conf: choose an empty directory",
                           dir);
@@ -127,18 +127,56 @@ static lapse_result set_packages(const struct cli *cli, struct plan *plan, struc
     return plan_set(plan, "packages", path, error);
 }
 
+static lapse_result append_list(const struct cli *cli, const char *flag, struct plan *plan, const char *key,
+                                struct lapse_error *error)
+{
+    char **items;
+    lapse_result result = lapse_ok();
+    size_t n = cli_list(cli, flag, &items);
+    for (size_t i = 0; i < n && lapse_is_ok(result); i++)
+        result = plan_set(plan, key, items[i], error);
+    cli_list_free(items, n);
+    return result;
+}
+
 static lapse_result apply_flags_to_plan(const struct cli *cli, struct plan *plan, struct lapse_error *error)
 {
-    char **databases;
     lapse_result result = set_packages(cli, plan, error);
     if (lapse_is_ok(result) && cli_given(cli, "backup"))
         result = plan_set(plan, "backup", cli_text(cli, "backup"), error);
     if (lapse_is_ok(result) && cli_given(cli, "metrics-from"))
         result = plan_set(plan, "metrics_from", cli_text(cli, "metrics-from"), error);
-    size_t n = cli_list(cli, "database", &databases);
-    for (size_t i = 0; i < n && lapse_is_ok(result); i++)
-        result = plan_set(plan, "databases", databases[i], error);
-    cli_list_free(databases, n);
+    if (lapse_is_ok(result))
+        result = append_list(cli, "database", plan, "databases", error);
+    return lapse_is_ok(result) ? append_list(cli, "agent", plan, "agents", error) : result;
+}
+
+/* Removes one part. The old plan is written first, because a plan of 0.5.0 has no script that uninstalls a part. */
+static lapse_result remove_part(const char *dir, struct plan *plan, const char *part, struct lapse_error *error)
+{
+    char host[PLAN_HOST_SIZE];
+    const bool is_retiring = plan_is_retiring(dir, part);
+    lapse_result result = is_retiring ? lapse_ok() : plan_write(dir, plan, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (!plan_remove_part(plan, part, host) && !is_retiring)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the plan has no agent, proxy or backup named %s; specify the name of its directory", part);
+    if (!is_retiring)
+        result = plan_retire_part(dir, part, host, error);
+    return lapse_is_ok(result) ? plan_write(dir, plan, error) : result;
+}
+
+static lapse_result remove_parts(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+{
+    char **parts;
+    lapse_result result = lapse_ok();
+    size_t n = cli_list(cli, "remove", &parts);
+    for (size_t i = 0; i < n && lapse_is_ok(result); i++) {
+        parts[i][strcspn(parts[i], "/")] = '\0'; /* A shell completes a directory's name with a slash. */
+        result = remove_part(cli_text(cli, "out"), plan, parts[i], error);
+    }
+    cli_list_free(parts, n);
     return result;
 }
 
@@ -170,6 +208,7 @@ static lapse_result write_all(const struct cli *cli, const struct plan *plan, st
 
 static void print_plan(FILE *out, const char *dir, const struct plan *plan)
 {
+    char part[PLAN_PART_SIZE];
     const char *slash = dir[strlen(dir) - 1] == '/' ? "" : "/";
     fprintf(out, "The plan for the cluster %s is in %s%s. No machine was changed.\n\n", plan->name, dir, slash);
     for (const struct plan_machine *node = plan->nodes.at; node < ARRAY_END(plan->nodes.at, plan->nodes.n); node++)
@@ -178,8 +217,12 @@ static void print_plan(FILE *out, const char *dir, const struct plan *plan)
          one++)
         fprintf(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles*.sql defines the users' privileges\n",
                 plan_find_proxy(plan, one)->database, one->host, plan->name, one->database);
+    for (const struct plan_machine *one = plan->agents.at; one < ARRAY_END(plan->agents.at, plan->agents.n); one++)
+        fprintf(out, "  %s/  an agent on %s; agent.conf has its scopes and maps\n", plan_part_name(one, part),
+                one->host);
     if (*plan->backup != '\0')
-        fprintf(out, "  backup/  a nightly backup on %s\n", plan->backup);
+        fprintf(out, "  backup/  backups on %s; a program named copy-backups there copies them to another site\n",
+                plan->backup);
     fprintf(out, "  prometheus.yml, lapse-alerts.yml  for your Prometheus\n\n");
     if (plan->nodes.n == 1)
         fprintf(out, "A single node tolerates no failure. Use three nodes in production.\n");
@@ -206,6 +249,8 @@ static int cmd_plan(struct cli *cli)
         return cli_usage_error(cli, "cannot create the directory %s: %s", dir, strerror(errno));
     struct plan *plan = mem_calloc(1, sizeof *plan);
     lapse_result result = plan_read(dir, plan, &error);
+    if (lapse_is_ok(result))
+        result = remove_parts(cli, plan, &error);
     if (lapse_is_ok(result))
         result = update_plan(cli, plan, &error);
     else if (error.code == LAPSE_NOT_FOUND)
@@ -244,10 +289,24 @@ static const struct cli_flag plan_flags[] = {
                 "(default: 5432); may be repeated",
     },
     {
+        .name = "agent",
+        .value = "HOST/SCOPE",
+        .kind = CLI_LIST,
+        .help =
+            "install an agent on this host for a resource or subtree, as in web1.example.org/web/*; may be repeated",
+    },
+    {
+        .name = "remove",
+        .value = "PART",
+        .kind = CLI_LIST,
+        .help = "stop the agent, proxy or backup with this directory name, remove its role, and revoke its "
+                "certificates; may be repeated",
+    },
+    {
         .name = "backup",
         .value = "HOST",
         .kind = CLI_TEXT,
-        .help = "the machine that takes a nightly backup; its certificate gets the operator role",
+        .help = "the machine that backs up the cluster and its audit log; its certificate gets the operator role",
     },
     {
         .name = "packages",

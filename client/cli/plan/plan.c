@@ -24,6 +24,7 @@ static const struct form domain_form = {LETTERS DIGITS, ".-", "a domain in lower
 static const struct form name_form = {LETTERS DIGITS, "-", "a name of a-z, 0-9 and '-'"};
 static const struct form database_form = {LETTERS CAPITALS DIGITS "_", ".-",
                                           "a database name of A-Z, a-z, 0-9, '_', '.' and '-'"};
+static const struct form scope_form = {LETTERS CAPITALS DIGITS "*", "/._-", "a resource or a subtree, such as web/*"};
 static const struct form networks_form = {DIGITS "abcdef:", "./,",
                                           "addresses or networks, such as 192.0.2.10,10.0.0.0/8"};
 static const struct form path_form = {"/", LETTERS CAPITALS DIGITS " ._+-@~",
@@ -145,6 +146,74 @@ static lapse_result add_database(struct plan_machines *list, const char *item, s
     return lapse_is_ok(result) ? append_machine(list, &new, PLAN_MACHINES_MAX, error) : result;
 }
 
+/* Adds an agent given as "web1.example.org/web/reports". */
+static lapse_result add_agent(struct plan_machines *list, const char *item, struct lapse_error *error)
+{
+    struct plan_machine new = {0};
+    char part[PLAN_PART_SIZE];
+    const size_t host_len_max = PLAN_PART_SIZE - sizeof PLAN_AGENT_PREFIX;
+    const char *slash = strchr(item, '/');
+    if (slash == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is invalid; use HOST/SCOPE", item);
+    lapse_result result = parse_host(slice_of(item, (size_t)(slash - item)), new.host, error);
+    if (lapse_is_ok(result))
+        result = parse_value(&scope_form, slice_str(slash + 1), new.scope, sizeof new.scope, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (strlen(new.host) > host_len_max)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "cannot add %s: an agent's host name has at most %zu characters; use a shorter alias", item,
+                          host_len_max);
+    const struct plan_machine *there = find_host(list, new.host);
+    if (there == NULL)
+        return append_machine(list, &new, PLAN_MACHINES_MAX, error);
+    if (strcmp(there->scope, new.scope) != 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "cannot add %s: the host already has an agent; change its scopes in %s/agent.conf", item,
+                          plan_part_name(there, part));
+    return result;
+}
+
+const char *plan_part_name(const struct plan_machine *machine, char part[PLAN_PART_SIZE])
+{
+    if (machine->id != 0)
+        (void)snprintf(part, PLAN_PART_SIZE, "node%u", machine->id);
+    else if (*machine->scope == '\0')
+        (void)snprintf(part, PLAN_PART_SIZE, "%s-db", machine->database);
+    else
+        (void)snprintf(part, PLAN_PART_SIZE, PLAN_AGENT_PREFIX "%.*s", (int)(PLAN_PART_SIZE - sizeof PLAN_AGENT_PREFIX),
+                       machine->host);
+    for (char *colon = strchr(part, ':'); colon != NULL; colon = strchr(colon, ':'))
+        *colon = '-';
+    return part;
+}
+
+/* Removes all machines that have the same host as the part. */
+static bool remove_from_list(struct plan_machines *list, const char *part, char host[PLAN_HOST_SIZE])
+{
+    char name[PLAN_PART_SIZE];
+    uint32_t i = 0, n_kept = 0;
+    while (i < list->n && strcmp(plan_part_name(find_host(list, list->at[i].host), name), part) != 0)
+        i++;
+    if (i == list->n)
+        return false;
+    memcpy(host, list->at[i].host, PLAN_HOST_SIZE);
+    for (i = 0; i < list->n; i++)
+        if (strcmp(list->at[i].host, host) != 0)
+            list->at[n_kept++] = list->at[i];
+    list->n = n_kept;
+    return true;
+}
+
+bool plan_remove_part(struct plan *plan, const char *part, char host[PLAN_HOST_SIZE])
+{
+    if (strcmp(part, "backup") != 0 || *plan->backup == '\0')
+        return remove_from_list(&plan->agents, part, host) || remove_from_list(&plan->databases, part, host);
+    memcpy(host, plan->backup, PLAN_HOST_SIZE);
+    *plan->backup = '\0';
+    return true;
+}
+
 const struct plan_machine *plan_find_proxy(const struct plan *plan, const struct plan_machine *database)
 {
     return find_host(&plan->databases, database->host);
@@ -169,6 +238,7 @@ lapse_result plan_set(struct plan *plan, const char *key, const char *value, str
         KEY(nodes, NULL),
         KEY(removed, NULL),
         KEY(databases, NULL),
+        KEY(agents, NULL),
 #undef KEY
     };
     size_t i = 0, n = sizeof keys / sizeof *keys;
@@ -183,9 +253,13 @@ lapse_result plan_set(struct plan *plan, const char *key, const char *value, str
         return parse_value(keys[i].form, slice_str(value), member, keys[i].size, error);
 
     lapse_result result = lapse_ok();
+    lapse_result (*add)(struct plan_machines *, const char *, struct lapse_error *) =
+        member == &plan->databases ? add_database
+        : member == &plan->agents  ? add_agent
+                                   : add_numbered;
     char *items = mem_strdup(value), *rest = items;
     while (rest != NULL && lapse_is_ok(result))
-        result = (member == &plan->databases ? add_database : add_numbered)(member, strsep(&rest, ","), error);
+        result = add(member, strsep(&rest, ","), error);
     free(items);
     return result;
 }

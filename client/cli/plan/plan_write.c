@@ -18,17 +18,18 @@ struct writer {
     const char *dir;
     const struct plan *plan;
     const struct plan_machine *machine; /* The machine whose files are being written. */
-    char part[PLAN_DATABASE_SIZE + 8];  /* The directory of these files. */
+    char part[PLAN_PART_SIZE];          /* The directory of these files. */
     lapse_result result;                /* Nothing more is written after a failure. */
     struct lapse_error *error;
 };
 
+#define AGENT_METRICS_PORT 7482
 #define PROXY_METRICS_PORT 7483
 #define ROLES_NAME_SIZE (PLAN_DATABASE_SIZE + sizeof "roles-.sql")
 
 /* The port that follows a host. The first four are offsets from a node's client port. */
 enum port_form { PORT_CLIENT, PORT_PEER, PORT_HTTP, PORT_LOGIN, PORT_METRICS, PORT_UNLESS_DEFAULT, PORT_NONE };
-enum list_form { WITH_ID = 1, BUT_SELF = 2, QUOTED = 4, WITH_DATABASE = 8, ONLY_PROXIES = 16 };
+enum list_form { WITH_ID = 1, BUT_SELF = 2, QUOTED = 4, WITH_RESOURCE = 8, ONLY_PROXIES = 16 };
 
 static bool is_ipv6(const struct plan_machine *machine)
 {
@@ -41,7 +42,7 @@ static void put_address(FILE *out, const struct plan_machine *machine, enum port
     if (port <= PORT_LOGIN)
         fprintf(out, ":%u", machine->port + port);
     else if (port == PORT_METRICS)
-        fprintf(out, ":%u", PROXY_METRICS_PORT);
+        fprintf(out, ":%u", *machine->scope != '\0' ? AGENT_METRICS_PORT : PROXY_METRICS_PORT);
     else if (port == PORT_UNLESS_DEFAULT && machine->port != (machine->id != 0 ? PLAN_NODE_PORT : PLAN_DATABASE_PORT))
         fprintf(out, ":%u", machine->port);
 }
@@ -58,8 +59,8 @@ static void put_list(FILE *out, const struct writer *writer, const struct plan_m
         if (form & WITH_ID)
             fprintf(out, "%u=", one->id);
         put_address(out, one, port);
-        if (form & WITH_DATABASE)
-            fprintf(out, "/%s", one->database);
+        if (form & WITH_RESOURCE)
+            fprintf(out, "/%s", *one->scope != '\0' ? one->scope : one->database);
         fputs(quote, out);
         comma = form & QUOTED ? ", " : ",";
     }
@@ -91,12 +92,12 @@ static void put_proxy_databases(FILE *out, const struct writer *writer)
     }
 }
 
-static bool is_first(const struct plan *plan, uint32_t id)
+static void put_point_targets(FILE *out, const struct writer *writer)
 {
-    for (uint32_t i = 0; i < plan->first.n; i++)
-        if (plan->first.at[i].id == id)
-            return true;
-    return false;
+    const struct plan *plan = writer->plan;
+    put_list(out, writer, &plan->databases, PORT_METRICS, QUOTED | ONLY_PROXIES);
+    fputs(plan->databases.n > 0 && plan->agents.n > 0 ? ", " : "", out);
+    put_list(out, writer, &plan->agents, PORT_METRICS, QUOTED);
 }
 
 /* Writes the value of a placeholder. Returns false if `word` is not a placeholder. */
@@ -104,7 +105,6 @@ static bool put_value(FILE *out, const struct writer *writer, struct slice word)
 {
     const struct plan *plan = writer->plan;
     const struct plan_machine *machine = writer->machine;
-    static const struct plan_machines none;
     const struct plan_machine any = {.host = "0.0.0.0", .port = machine->port},
                               any6 = {.host = "::", .port = machine->port};
     const struct plan_machine *listen = is_ipv6(machine) ? &any6 : &any;
@@ -129,6 +129,8 @@ static bool put_value(FILE *out, const struct writer *writer, struct slice word)
         {"HOST", machine->host},
         {"PORT", port},
         {"DATABASE", machine->database},
+        {"SCOPE", machine->scope},
+        {"PART", writer->part},
         {"ADDRESS", .machine = machine, .port = PORT_UNLESS_DEFAULT},
         {"URL_HOST", .machine = machine, .port = PORT_NONE},
         {"LISTEN", .machine = listen, .port = PORT_NONE},
@@ -139,15 +141,19 @@ static bool put_value(FILE *out, const struct writer *writer, struct slice word)
         {"FIRST", .list = &plan->first, PORT_UNLESS_DEFAULT, WITH_ID},
         {"NODES", .list = &plan->nodes, PORT_UNLESS_DEFAULT, WITH_ID},
         {"REMOVED", .list = &plan->removed, PORT_UNLESS_DEFAULT, WITH_ID},
-        {"DATABASES", .list = &plan->databases, PORT_UNLESS_DEFAULT, WITH_DATABASE},
+        {"DATABASES", .list = &plan->databases, PORT_UNLESS_DEFAULT, WITH_RESOURCE},
+        {"AGENTS", .list = &plan->agents, PORT_NONE, WITH_RESOURCE},
         {"MEMBERS", .list = &plan->first, PORT_PEER, WITH_ID},
-        {"JOIN", .list = is_first(plan, machine->id) ? &none : &plan->nodes, PORT_PEER, WITH_ID | BUT_SELF},
+        {"JOIN", .list = &plan->nodes, PORT_PEER, WITH_ID | BUT_SELF},
         {"ENDPOINTS", .list = &plan->nodes, PORT_CLIENT},
         {"NODE_TARGETS", .list = &plan->nodes, PORT_HTTP, QUOTED},
-        {"POINT_TARGETS", .list = &plan->databases, PORT_METRICS, QUOTED | ONLY_PROXIES},
     };
     if (slice_equal(word, slice_str("PROXY_DATABASES"))) {
         put_proxy_databases(out, writer);
+        return true;
+    }
+    if (slice_equal(word, slice_str("POINT_TARGETS"))) {
+        put_point_targets(out, writer);
         return true;
     }
     for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
@@ -175,8 +181,9 @@ static void put_template(FILE *out, const struct writer *writer, const char *at)
     }
 }
 
-/* Copies a configuration file, with current values in the lines that name nodes. `is_model` means that the file is the
- * first node's. Its listen addresses are then replaced if the new node has another port or address family. */
+/* Copies a configuration file, with current values in the lines that name nodes. `is_model` means that the file
+ * belongs to another agent, or to the first node. A node's listen addresses are then replaced if it has another port or
+ * address family. */
 static void put_updated(FILE *out, const struct writer *writer, FILE *old, bool is_model)
 {
     static const char *const lines[] = {"endpoints = @ENDPOINTS@\n",
@@ -188,8 +195,9 @@ static void put_updated(FILE *out, const struct writer *writer, FILE *old, bool 
                                         "http = @LISTEN_HTTP@\n",
                                         "login = @LISTEN_LOGIN@\n"};
     const struct plan_machine *model = &writer->plan->nodes.at[0];
-    size_t size = 0, n = writer->machine->id == 0 ? 2 : 4; /* A proxy's `id` is not a node ID, and is kept. */
-    if (is_model && (model->port != writer->machine->port || is_ipv6(model) != is_ipv6(writer->machine)))
+    size_t size = 0, n = writer->machine->id == 0 ? 2 : 4; /* A point's `id` is not a node ID, and is kept. */
+    const bool is_agent = *writer->machine->scope != '\0';
+    if (is_model && !is_agent && (model->port != writer->machine->port || is_ipv6(model) != is_ipv6(writer->machine)))
         n = ARRAY_LEN(lines);
     char *line = NULL;
     while (getline(&line, &size, old) >= 0) {
@@ -198,6 +206,8 @@ static void put_updated(FILE *out, const struct writer *writer, FILE *old, bool 
             i++;
         if (i < n)
             put_template(out, writer, lines[i]);
+        else if (is_model && is_agent && strncmp(line + strspn(line, " \t"), "id", 2) == 0 && strchr(line, '=') != NULL)
+            put_template(out, writer, "id = @PART@\n");
         else
             fputs(line, out);
     }
@@ -309,6 +319,52 @@ static void put_removed_aside(struct writer *writer)
     }
 }
 
+/* Writes an agent's files. A new agent copies the settings of the first one with its scope and address family. */
+static void write_agent(struct writer *writer, const struct plan_machine *agent)
+{
+    char model[PATH_MAX], part[PLAN_PART_SIZE];
+    const struct plan_machine *first = writer->plan->agents.at;
+    while (strcmp(first->scope, agent->scope) != 0 || is_ipv6(first) != is_ipv6(agent))
+        first++;
+    (void)snprintf(model, sizeof model, "%s/%s/agent.conf", writer->dir, plan_part_name(first, part));
+    plan_part_name(agent, writer->part);
+    begin_part(writer, agent, template_agent_sh);
+    write_file(writer, "agent.conf", template_agent_conf, OPERATOR_OWNED, model);
+}
+
+bool plan_is_retiring(const char *dir, const char *part)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/retiring/%s", dir, part);
+    return access(path, F_OK) == 0;
+}
+
+lapse_result plan_retire_part(const char *dir, const char *part, const char *host, struct lapse_error *error)
+{
+    char from[PATH_MAX], to[PATH_MAX];
+    (void)snprintf(from, sizeof from, "%s/%s/host", dir, part);
+    lapse_result result = replace_file(from, slice_str(host), (struct replace_options){.mode = 0644}, error);
+    (void)snprintf(to, sizeof to, "%s/retiring", dir);
+    (void)mkdir(to, 0700); /* If this fails, rename reports the error. */
+    (void)snprintf(from, sizeof from, "%s/%s", dir, part);
+    (void)snprintf(to, sizeof to, "%s/retiring/%s", dir, part);
+    if (lapse_is_ok(result) && rename(from, to) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", to, strerror(errno));
+    return result;
+}
+
+/* Returns the name of a part of the plan that is still being removed, or NULL. A new part with that name would lose its
+ * role and its certificate. */
+static const char *find_retiring_part(const char *dir, const struct plan *plan, char part[PLAN_PART_SIZE])
+{
+    const struct plan_machines *lists[] = {&plan->databases, &plan->agents};
+    for (size_t k = 0; k < ARRAY_LEN(lists); k++)
+        for (uint32_t i = 0; i < lists[k]->n; i++)
+            if (plan_is_retiring(dir, plan_part_name(&lists[k]->at[i], part)))
+                return part;
+    return *plan->backup != '\0' && plan_is_retiring(dir, "backup") ? "backup" : NULL;
+}
+
 lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_error *error)
 {
     struct plan_machine backup = {0};
@@ -317,13 +373,19 @@ lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_e
     memcpy(backup.host, plan->backup, sizeof backup.host);
     (void)snprintf(model, sizeof model, "%s/node%u/lapsed.conf", dir, plan->nodes.at[0].id);
 
+    char part[PLAN_PART_SIZE];
+    const char *retiring = find_retiring_part(dir, plan, part);
+    if (retiring != NULL)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is still being removed; complete that with %s/run.sh",
+                          retiring, dir);
+
     write_file(&writer, "plan.conf", template_plan_conf, GENERATED, NULL);
     write_file(&writer, ".gitignore", "*.key\n", OPERATOR_OWNED, NULL);
     write_file(&writer, "prometheus.yml", template_prometheus_yml, GENERATED, NULL);
     write_file(&writer, "lapse-alerts.yml", template_lapse_alerts_yml, GENERATED, NULL);
     put_removed_aside(&writer);
     for (uint32_t i = 0; i < plan->nodes.n; i++) {
-        (void)snprintf(writer.part, sizeof writer.part, "node%u", plan->nodes.at[i].id);
+        plan_part_name(&plan->nodes.at[i], writer.part);
         begin_part(&writer, &plan->nodes.at[i], template_node_sh);
         write_file(&writer, "lapsed.conf", template_lapsed_conf, OPERATOR_OWNED, model);
         write_file(&writer, "names", "@HOST@\n", OPERATOR_OWNED, NULL);
@@ -331,13 +393,15 @@ lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_e
     for (uint32_t i = 0; i < plan->databases.n; i++) {
         if (plan_find_proxy(plan, &plan->databases.at[i]) != &plan->databases.at[i])
             continue;
-        (void)snprintf(writer.part, sizeof writer.part, "%s-db", plan->databases.at[i].database);
+        plan_part_name(&plan->databases.at[i], writer.part);
         begin_part(&writer, &plan->databases.at[i], template_proxy_sh);
         write_file(&writer, "proxy.conf", template_proxy_conf, OPERATOR_OWNED, NULL);
         write_file(&writer, "names", "@HOST@\n", OPERATOR_OWNED, NULL);
         for (; writer.machine != NULL; writer.machine = next_on_host(plan, writer.machine))
             write_database(&writer);
     }
+    for (uint32_t i = 0; i < plan->agents.n; i++)
+        write_agent(&writer, &plan->agents.at[i]);
     if (*plan->backup != '\0') {
         (void)snprintf(writer.part, sizeof writer.part, "backup");
         begin_part(&writer, &backup, template_backup_sh);
@@ -346,6 +410,7 @@ lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_e
     /* Write run.sh last, so that an interrupted first run leaves nothing to execute. */
     (void)snprintf(writer.part, sizeof writer.part, ".");
     writer.machine = &backup;
+    write_file(&writer, "restore.sh", template_restore_sh, GENERATED, NULL);
     write_file(&writer, "run.sh", template_run_sh, SCRIPT, NULL);
     return writer.result;
 }

@@ -13,7 +13,6 @@ from harness import DOMAIN, FAKETIME, LAPSE, eventually, run
 PAGE = "docs/operations/certificates.md"
 # Substitutes for the commands that the page runs on other machines. Each machine is a directory in this test.
 REMOTE = {
-    "scp": 'to=${@: -1}; cp "${@:1:$#-1}" "$MACHINES/${to%%:*}${to#*:}"',
     # Installs the files that a plan's run.sh puts on the machines, with new keys for `renew`.
     # tests/machines/test_runbooks.sh follows the page with the real run.sh.
     "run.sh": """set -e
@@ -27,7 +26,8 @@ REMOTE = {
           for end in pem key; do put node$id.$end lapse$id node.$end;
             put login-signer-$id.$end lapse$id login-signer.$end; done
         done
-        [ "$1" != renew ] || { mv pki/backup.* pki/before; lapse pki issue workload/backup; }
+        [ "$1" != renew ] || for who in workload/backup user/operator; do
+          mv pki/${who#*/}.* pki/before; lapse pki issue $who; done
         for file in ca.pem backup.pem backup.key; do put $file backup $file; done""",
 }
 

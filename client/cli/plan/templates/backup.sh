@@ -3,9 +3,14 @@
 # Run it on that machine as root, with the other files of this directory. run.sh does this for you.
 #
 #   install.sh prepare   installs the packages, and creates a key and its signing request in /etc/lapse/plan/@TOKEN@/backup/backup.csr
-#   install.sh start     starts the timers and takes the first backups. Requires backup.pem, ca.pem and the operator role
+#   install.sh start     starts the timers and takes first backups. Requires backup.pem, ca.pem and the operator role
+#   install.sh trust     installs only ca.pem
+#   install.sh stop      stops the timers until the next `start`
+#   install.sh remove    stops the timers, and deletes the key. The backups remain
+#   install.sh latest    prints the latest backup
+#   install.sh audit N   prints a tar file with the backed-up audit records from revision N on, and the nodes' keys
 #
-# If this directory has a program named copy-backups, it is run after each audit backup to copy the backups to another site.
+# If this directory has a program named copy-backups, it runs after each audit backup to copy them to another site.
 #
 # `lapse cluster plan` overwrites this file.
 set -euo pipefail
@@ -13,40 +18,65 @@ cd "$(dirname "$0")"
 part=backup token=@TOKEN@ identity=spiffe://@DOMAIN@/workload/backup
 . ./common.sh
 
+backups=/var/lib/lapse-backup
+units=(lapse-{,audit-}backup.{timer,service})
+
 step_prepare() {
   is_ours backup.env
   install_package lapse-server
   request backup $identity
 }
 
-run_now() { systemctl restart "$1" || die "$1 failed:"$'\n'"$(journalctl -u "$1" -n 5 -o cat)"; }
+run_now() { systemctl restart "$1" || die_with_log "$1"; }
 
-start_audit_backup() {
-  if ! systemctl cat lapse-audit-backup.timer &>/dev/null; then
-    echo "$part on $HOSTNAME: warning: the audit log is not backed up; upgrade the package lapse-server, and run run.sh again" >&2
-    return
-  fi
-  if [ -e copy-backups ] && is_new copy-backups; then
-    install_file copy-backups /etc/lapse/copy-backups 755
-    run_now lapse-audit-backup
-    remember copy-backups
-  elif ! systemctl is-enabled --quiet lapse-audit-backup.timer; then
-    run_now lapse-audit-backup
-  fi
-  systemctl enable --quiet --now lapse-audit-backup.timer
+# schedule UNIT: enables a timer. A service that is new or has new settings runs at once, so that errors are reported.
+schedule() {
+  if is_new backup.env || ! systemctl is-enabled --quiet "$1.timer"; then run_now "$1"; fi
+  systemctl enable --quiet --now "$1.timer"
+}
+
+install_copy_program() {
+  [ -e copy-backups ] && is_new copy-backups || return 0
+  install_file copy-backups /etc/lapse/copy-backups 755
+  run_now lapse-audit-backup
+  remember copy-backups
 }
 
 step_start() {
+  install_ca_file
   install_certificate backup lapse-backup $identity
-  install_file ca.pem /etc/lapse/ca.pem
-  remember ca.pem
   install_file backup.env /etc/lapse/backup.env
-  if is_new backup.env; then
-    systemctl enable --quiet --now lapse-backup.timer
-    run_now lapse-backup
-    remember backup.env
+  schedule lapse-backup
+  if systemctl cat lapse-audit-backup.timer &>/dev/null; then
+    install_copy_program
+    schedule lapse-audit-backup
+  else
+    echo "$part on $HOSTNAME: warning: the audit log is not backed up; upgrade lapse-server, and run run.sh again" >&2
   fi
-  start_audit_backup
+  remember backup.env
+}
+
+step_stop() { disable "${units[@]}"; }
+step_remove() { uninstall backup backup.env "${units[@]}"; }
+
+# The owner reads the files, so that a symbolic link cannot expose a file of root.
+as_owner() { runuser -u lapse-backup -- "$@"; }
+
+step_latest() {
+  local files=("$backups"/lapse-*.backup)
+  [ -e "${files[-1]}" ] || die "$backups contains no backup"
+  as_owner cat "${files[-1]}"
+}
+
+step_audit() {
+  local file last files=(keys) archive
+  archive=$(printf '%s\n' "$backups"/audit/epoch-* | sort -V | tail -n 1)
+  cd "$archive" 2>/dev/null || die "$backups contains no backup of the audit log"
+  for file in *.jsonl.gz; do
+    last=${file#*-} last=${last%%.*}
+    [[ $last != latest ]] && ((10#$last < $1)) || files+=("$file")
+  done
+  as_owner tar -c "${files[@]}"
 }
 
 run_step "$@"

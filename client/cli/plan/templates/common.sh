@@ -12,7 +12,10 @@ die() {
   exit 1
 }
 
-# run_step STEP: runs a step under a lock, because an earlier step may still be running after its ssh connection was lost.
+die_with_log() { die "$1 failed:"$'\n'"$(journalctl -u "$1" -n 5 -o cat)"; }
+
+# run_step STEP [ARGUMENT...]: runs a step under a lock, because an earlier step may still be running after its ssh
+# connection was lost.
 run_step() {
   declare -F "step_${1:-}" >/dev/null || die "no such step; use: install.sh $(compgen -A function step_ | cut -c6- | paste -sd '|')"
   [ "$(id -u)" = 0 ] || die "permission denied: this script must run as root; use sudo"
@@ -20,7 +23,7 @@ run_step() {
   mkdir -p "$state"
   exec 9>/run/lapse-install.lock
   flock 9
-  "step_$1" 9>&-
+  "step_$1" "${@:2}" 9>&-
 }
 
 # install_archive FILE: installs the relocatable archive, which contains the programs of all packages.
@@ -117,11 +120,38 @@ is_ours() {
     die "/etc/lapse/$1 is not from this plan, so nothing was changed; move it away first"
 }
 
-# install_file FILE TARGET [MODE]: installs a file. Like dpkg, it never overwrites changes that were made on this machine.
+# install_file FILE TARGET [MODE]: installs a file. Like dpkg, it never overwrites changes made on this machine.
 install_file() {
   is_new "$1" || return 0
   [ ! -e "$state/$1" ] || [ ! -e "$2" ] || cmp -s "$1" "$2" || cmp -s "$state/$1" "$2" || cmp -s "$state/$1.next" "$2" ||
     die "$2 was changed on this machine, and $part/$1 was changed in the plan; make the two files identical, and try again"
   put "$1" "$state/$1.next"
   put "$@"
+}
+
+install_ca_file() {
+  install_file ca.pem "/etc/lapse/${ca_file:-ca.pem}"
+  remember ca.pem
+}
+
+# A machine on which this plan has installed nothing may belong to another cluster.
+step_trust() { [ ! -e "$state/ca.pem.next" ] || install_ca_file; }
+
+# disable UNIT...: stops these units if they are installed, and prevents them from starting at boot.
+disable() {
+  local unit
+  for unit in "$@"; do
+    ! systemctl cat "$unit" &>/dev/null || systemctl disable --quiet --now "$unit"
+  done
+}
+
+# uninstall NAME CONFIGURATION UNIT...: stops the units and deletes the key NAME.key, unless this plan never installed
+# them. Packages, logs and data remain.
+uninstall() {
+  if [ -e "$state/$2.next" ]; then
+    disable "${@:3}"
+    rm -f "/etc/lapse/$1".{key,pem}
+    [ ! -e "/etc/lapse/$2" ] || mv "/etc/lapse/$2" "/etc/lapse/$2.removed"
+  fi
+  rm -r "$state"
 }

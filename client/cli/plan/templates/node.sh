@@ -7,13 +7,16 @@
 #   install.sh start     installs the certificates and configuration, and starts the service.
 #                        First create the file `initialised` in the plan's node@ID@/
 #   install.sh restart   restarts the node if lapsed.conf has changed. Restart one node at a time
-#   install.sh files     installs only the certificates and configuration, on a new machine that gets its data from a restore
+#   install.sh trust     installs only ca.pem
+#   install.sh stop      stops the node until the next `start`, and reports its log position and whether it lacks a key
+#   install.sh restore   starts a new epoch from lapse.backup, or from the node's data if that file does not exist.
+#                        Requires a new value in the file restore-id. With that value, `init` rejoins another node
 #   install.sh adopt     takes over a node that was installed manually, and prints its lapsed.conf
 #
 # `lapse cluster plan` overwrites this file. Your own settings belong in lapsed.conf.
 set -euo pipefail
 cd "$(dirname "$0")"
-part=node@ID@ id=@ID@ token=@TOKEN@
+part=node@ID@ id=@ID@ token=@TOKEN@ ca_file=authorities.pem
 identity=spiffe://@DOMAIN@/lapse/node/@ID@
 # shellcheck disable=SC2102,SC2125 # Brackets enclose an IPv6 address.
 members=@MEMBERS@
@@ -39,12 +42,27 @@ refuse_lost_data() {
       "Mount its disk, or replace it with a new node: lapse cluster plan --out DIR --replace @HOST@ @ADDRESS@"
 }
 
-step_files() {
+# Succeeds if the cluster was restored, and the data on this machine is from before that restore.
+is_before_restore() { [ -e restore-id ] && is_new restore-id; }
+
+# Keeps the data, whose audit/ directory may have records that no backup contains. lapsed ignores hidden directories.
+set_data_aside() {
+  local old
+  disable lapsed
+  if has_data "$data_now"; then
+    old=$(mktemp -d "$data_now/.before-restore-$(<restore-id)-XXXX")
+    find "$data_now/" -mindepth 1 -maxdepth 1 ! -name '.*' ! -name lost+found -exec mv -t "$old" {} +
+    sync -f "$old"
+    echo "the old data of $part is now in $old" >&2
+  fi
+  rm -f "$state/started"
+}
+
+install_files() {
   refuse_foreign_data
+  install_ca_file
   install_certificate node lapse $identity
   install_certificate login-signer lapse
-  install_file ca.pem /etc/lapse/authorities.pem
-  remember ca.pem
   lapsed --config lapsed.conf --check-config >/dev/null
   install_file lapsed.conf /etc/lapse/lapsed.conf
   put /dev/null "$state/begun" # Marks the data on this machine as belonging to this node.
@@ -61,14 +79,18 @@ step_init() {
   local output status=0 how=(init --cluster @NAME@ --members "$members" --token "$token"
     --operator spiffe://@DOMAIN@/user/operator --recovery-key /etc/lapse/recovery.pub)
   refuse_foreign_data
+  if is_before_restore && [ ! -e initialised ]; then
+    set_data_aside
+    remember restore-id
+  fi
   refuse_lost_data
   if was_initialised; then return; fi
-  if [[ ,$members != *,$id=* ]]; then
+  if [[ ,$members != *,$id=* || -e restore-id ]]; then
     [ -s cluster-id ] || die "this node joins a running cluster; write the cluster's id (lapse cluster status) into the file cluster-id"
     how=(join --cluster "$(<cluster-id)")
   fi
   systemctl stop lapsed # Stops any earlier node on this machine.
-  step_files
+  install_files
   [ "${how[0]}" = join ] || put recovery.pub /etc/lapse/recovery.pub
   install -d -m 700 -o lapse -g lapse "$data"
   output=$(runuser -u lapse -- lapsed "${how[@]}" --node-id "$id" --data-dir "$data" 2>&1) || status=$?
@@ -78,11 +100,12 @@ step_init() {
 step_start() {
   refuse_foreign_data
   refuse_lost_data
+  ! is_before_restore || die "this node has data from before the restore; remove $part/initialised, and run run.sh"
   has_data "$data" || has_data "$data_now" || die "there is no data directory yet; run: install.sh init"
-  step_files
+  install_files
   put /dev/null "$state/started"
   systemctl is-active --quiet lapsed || remember lapsed.conf
-  systemctl enable --quiet --now lapsed || die "lapsed failed to start:"$'\n'"$(journalctl -u lapsed -n 5 -o cat)"
+  systemctl enable --quiet --now lapsed || die_with_log lapsed
 }
 
 step_restart() {
@@ -91,6 +114,39 @@ step_restart() {
   systemctl restart lapsed
   remember lapsed.conf
   echo "$part was restarted with its new lapsed.conf"
+}
+
+as_node() { (cd / && runuser -u lapse -- lapsed "$@"); }
+
+step_stop() {
+  refuse_foreign_data
+  disable lapsed
+  [ -e /etc/lapse/node.key ] || [ -e "$state/node.key" ] || echo "no key"
+  if has_data "$data_now" && ! is_before_restore; then
+    as_node recover --data-dir "$data_now" | grep '^position' || echo "the data of $part is unusable" >&2
+  fi
+}
+
+# step_restore PEER-ADDRESS [FLAG...]: prints the output of lapsed restore or lapsed recover, also when it is repeated.
+step_restore() {
+  local copy=$data/.restore.backup
+  if is_before_restore; then
+    disable lapsed
+    install_files
+    if [ -e lapse.backup ]; then
+      lapsed inspect lapse.backup >/dev/null
+      set_data_aside
+      install -d -m 700 -o lapse -g lapse "$data"
+      runuser -u lapse -- dd of="$copy" status=none <lapse.backup
+      as_node restore --from "$copy" --node-id "$id" --data-dir "$data" --address "$@" >"$state/restored"
+      rm "$copy"
+    else
+      as_node recover --yes --data-dir "$data_now" --address "$@" >"$state/restored"
+    fi
+    remember restore-id
+  fi
+  step_start
+  cat "$state/restored"
 }
 
 step_adopt() {

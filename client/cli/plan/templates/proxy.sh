@@ -6,6 +6,8 @@
 #   install.sh prepare   installs the packages, and creates a key and its signing request in /etc/lapse/plan/@TOKEN@/@DATABASE@-db/proxy.csr
 #   install.sh start     runs roles*.sql, adds the proxy's lines to PostgreSQL's configuration, and starts the service.
 #                        Requires proxy.pem, ca.pem and the enforcer role
+#   install.sh trust     installs only ca.pem
+#   install.sh remove    stops the service, which terminates its sessions, and deletes its key. The roles remain
 #
 # `lapse cluster plan` overwrites this file. Your own settings belong in proxy.conf and roles*.sql.
 set -euo pipefail
@@ -66,9 +68,8 @@ step_prepare() {
 
 step_start() {
   local each
+  install_ca_file
   install_certificate proxy lapse-proxy $identity
-  install_file ca.pem /etc/lapse/ca.pem
-  remember ca.pem
   install_file proxy.conf /etc/lapse/proxy.conf
   for each in "${databases[@]}"; do
     select_database "$each"
@@ -83,5 +84,7 @@ step_start() {
   fi
   remember proxy.conf
 }
+
+step_remove() { uninstall proxy proxy.conf lapse-proxy; }
 
 run_step "$@"

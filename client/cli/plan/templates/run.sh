@@ -1,33 +1,44 @@
 #!/bin/bash
 # Usage: run.sh                  runs all steps. They are idempotent, so run it again after an interruption or a change
 #        run.sh STEP...          runs only these steps. The steps keys and sign need no network
-#        run.sh renew [PART...]  renews the keys and certificates of these parts (node1, backup) or of all, then runs all steps
-#        run.sh reinstall NODE...  prepares new machines with the lost machines' names for a restore; starts no service
+#        run.sh renew [PART...]  renews the keys and certificates of these parts (node1, operator) or of all of them,
+#                                and then runs all steps
+#        run.sh restore SOURCE [--keep-grants] [--sole-operator]
+#                                stops all nodes, restores one of them, and leaves the cluster closed for your review.
+#                                SOURCE is `survivor`, a node (node3), `backup` or a backup file.
+#                                With --sole-operator, only the plan's operator is served until the cluster is open
+#        run.sh open [FLAG...]   opens the restored cluster with these flags of `lapse cluster open`, and runs all steps
 #
 #   keys      creates the CAs and the recovery key, encrypted with a passphrase, and your own key
 #   prepare   installs the packages and generates keys on each machine, and fetches only the signing requests
 #   sign      signs the certificates. With an external CA, it stops until you have supplied them
 #   nodes     creates the data directories, starts the services, removes replaced nodes and adds new ones
-#   others    starts the backups and proxies, and assigns their roles
-#   revoke    revokes the certificates and login signers of replaced nodes, and sends the CRLs to all machines
+#   others    starts the backups and enforcement points with their roles, and stops those that were removed
+#   revoke    revokes the certificates of replaced nodes and removed parts, and sends pki/ca.pem to all machines
 #   check     runs lapse cluster check
 #   adopt     takes over manually installed nodes, with their lapsed.conf. This step runs only if you specify it
 #
 # The script connects to the machines with your ssh, as root or with sudo. To pass options, set SSH, as in SSH="ssh -a -l admin".
 # It prompts for the passphrase once, or reads it from the file $LAPSE_PASSPHRASE_FILE.
+# If a machine fails, it continues with the others, but restarts and removes no node while another node has failed.
+# It then lists what remains, which the next run completes.
 # The exit code is 0 on success, and 3 if you must supply certificates or CRLs. Any other code is a failure.
 # `lapse cluster plan` overwrites this file.
 set -euo pipefail
 passphrase_file=${LAPSE_PASSPHRASE_FILE:+$(realpath -s "$LAPSE_PASSPHRASE_FILE")}
 unset passphrase LAPSE_PASSPHRASE_FILE LAPSE_PROFILE LAPSE_OUTPUT
+# shellcheck disable=SC2034 # restore.sh uses it.
+restore_file=$(realpath -sm -- "${2:-.}") # The argument of `run.sh restore` may be a relative path.
 cd "$(dirname "$0")"
-declare name domain token authority packages first nodes removed databases backup
+declare name domain token authority packages first nodes removed databases agents backup
 # shellcheck source=/dev/null
 . ./plan.conf
 
-# A part is a subdirectory that installs one node, proxy or backup job. Each certificate is stored as pki/NAME.pem and as PART/FILE.pem.
-declare -A host peer proxy_on package role file_of part_of principal=([operator]=user/operator)
-parts=() node_ids=() certificates=()
+# A part is a subdirectory that installs one node, enforcement point or backup job. Each certificate is stored as
+# pki/NAME.pem and as PART/FILE.pem. `retiring` has the directories of removed parts that may still be installed.
+declare -A host peer proxy_on package role file_of part_of
+declare -A principal=([operator]=user/operator [operator-next]=user/operator)
+parts=() retiring=() node_ids=() certificates=()
 add_certificate() { certificates+=("$1") && part_of[$1]=$2 file_of[$1]=$3 principal[$1]=${4:-}; }
 # split_address HOST[:PORT]: sets url_host, machine (which has no brackets around an IPv6 address) and port (which may be empty).
 split_address() {
@@ -52,14 +63,40 @@ for database in ${databases//,/ }; do
   parts+=("$part") proxy_on[$machine]=$part host[$part]=$machine package[$part]=lapse-agent role[$part]="enforcer --scope db/$name/${database#*/}"
   add_certificate "$part" "$part" proxy "proxy/$part"
 done
+IFS=, read -ra agent_list <<<"$agents"
+for agent in "${agent_list[@]}"; do
+  split_address "${agent%%/*}"
+  part=agent-${machine//:/-}
+  scopes=$(grep -oP '^\s*scope\s*=\s*\K\S+' "$part/agent.conf" | paste -sd ,) ||
+    { echo "run.sh: $part/agent.conf has no scope; add one" >&2 && exit 1; }
+  parts+=("$part") host[$part]=$machine package[$part]=lapse-agent role[$part]="enforcer --scope $scopes"
+  add_certificate "$part" "$part" agent "proxy/$part"
+done
 if [ -n "$backup" ]; then
   parts+=(backup) host[backup]=$backup package[backup]=lapse-server role[backup]=operator
   add_certificate backup backup backup workload/backup
 fi
+for part in retiring/*; do
+  [ ! -e "$part/host" ] || retiring+=("$part") host[$part]=$(<"$part/host")
+done
 export LAPSE_ENDPOINTS=${endpoints#,} LAPSE_CA_FILE=$PWD/pki/ca.pem LAPSE_CERTIFICATE=$PWD/pki/operator.pem LAPSE_KEY=$PWD/pki/operator.key
 
 announce() { echo "== $*"; }
 die() { echo "run.sh: $*" >&2 && exit 1; }
+
+# The work that this run could not do, by part. A part that is listed here is skipped in later steps.
+declare -A remaining=() is_unreachable=()
+postpone() { remaining[$1]=${remaining[$1]:-$2}; }
+has_failed() { [ -n "${remaining[$1]:-}" ]; }
+
+# Runs when the script exits.
+report_remaining() {
+  local status=$? part
+  [ ${#remaining[@]} -gt 0 ] || return 0
+  echo "run.sh: this work remains. Fix the causes, and run ./run.sh${resume:+ $resume} to complete it:" >&2
+  for part in "${!remaining[@]}"; do echo "  $part: ${remaining[$part]}"; done | sort -V >&2
+  exit $((status == 0 ? 1 : status))
+}
 
 # with_passphrase COMMAND...: passes the passphrase through a pipe, never in an argument, an environment variable or a file.
 with_passphrase() {
@@ -74,22 +111,45 @@ with_passphrase() {
   "$@" --passphrase-file <(printf '%s\n' "$passphrase")
 }
 
-# at PART COMMAND...: runs a command on a part's machine. The machine may be compromised, so the ssh agent is not forwarded, and the
-# output is truncated and stripped of control characters.
+# at PART COMMAND...: runs a command on a part's machine, for at most $time_limit seconds if that is set. The machine
+# may be compromised, so the ssh agent is not forwarded, and the output is truncated and stripped of control characters.
+# With filter=cat, standard output is passed unchanged.
 plain() { stdbuf -o0 head -c 65536 | LC_ALL=C stdbuf -o0 tr -d '\000-\010\013-\037\177'; }
-at() { { ${SSH:-ssh -a} "${host[$1]}" "${@:2}" 2>&1 >&3 3>&- | plain >&2; } 3>&1 | plain; }
+read -ra ssh <<<"${SSH:-ssh -a -o ConnectTimeout=10 -o ServerAliveInterval=5}"
+at() {
+  { timeout --foreground "${time_limit:-0}" "${ssh[@]}" "${host[$1]}" "${@:2}" 2>&1 >&3 3>&- | plain >&2; } 3>&1 |
+    "${filter:-plain}"
+}
 
-# on PART STEP [PACKAGE-FILE...]: sends the part's directory to its machine, and runs this step of install.sh there.
+# on PART STEP [FILE...]: sends the part's directory and the files to its machine, and runs this step of install.sh
+# there. If that fails, it postpones the part and returns 1.
 on() {
-  local file sent=(-C "$1" .)
+  local file status=0 sent=(-C "$1" .)
+  [ -z "${is_unreachable[$1]:-}" ] || return 1
   for file in "${@:3}"; do sent+=(-C "$(dirname "$file")" "$(basename "$file")"); done
   # shellcheck disable=SC2016 # for the other machine's shell
   tar -ch --transform 's,^[^/]*\.\(deb\|tar\.gz\)$,packages/&,' "${sent[@]}" | at "$1" 'dir=$(mktemp -d) && trap "rm -rf $dir" EXIT &&
     tar -xm --no-same-owner --no-same-permissions -C "$dir" && $([ "$(id -u)" = 0 ] || echo sudo -n) bash "$dir/install.sh"' "$2" ||
-    die "$2 failed on ${host[$1]}. Fix the error above, and run this script again"
+    status=$?
+  case $status in
+  0) return 0 ;;
+  124 | 255)
+    is_unreachable[$1]=yes
+    postpone "$1" "${host[$1]} is unreachable, and may lack new certificates, CRLs and settings"
+    ;;
+  *) postpone "$1" "${2%% *} failed on ${host[$1]}; see the error above" ;;
+  esac
+  return 1
+}
+
+# create_key NAME: creates a key for the operator in pki/.
+create_key() {
+  (umask 077 && openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out pki/new.key)
+  mv pki/new.key "pki/$1.key"
 }
 
 step_keys() {
+  local certificate
   command -v openssl >/dev/null || die "openssl is missing; install the package openssl"
   if [ ! -d pki ]; then
     ! compgen -G 'node*/ca.pem' >/dev/null || die "pki/ is missing, but the machines trust its CA. Restore the directory; only the *.key files may stay offline"
@@ -109,12 +169,13 @@ step_keys() {
   [ ! -d pki/recovery ] || mv pki/recovery recovery
   if [ ! -e pki/operator.key ]; then
     [ ! -e pki/operator.pem ] || die "pki/operator.key is missing. Restore it, or remove pki/operator.pem to get a new pair"
-    (umask 077 && openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out pki/new.key)
-    mv pki/new.key pki/operator.key
+    create_key operator
   fi
-  [ -e pki/operator.pem ] ||
-    openssl req -new -key pki/operator.key -subj /O=Lapse/CN=operator -out pki/operator.csr \
+  for certificate in operator operator-next; do
+    [[ -e pki/$certificate.key && ! -e pki/$certificate.pem ]] || continue
+    openssl req -new -key pki/$certificate.key -subj /O=Lapse/CN=operator -out pki/$certificate.csr \
       -addext "subjectAltName=URI:spiffe://$domain/user/operator" -addext keyUsage=critical,digitalSignature -addext extendedKeyUsage=clientAuth
+  done
 }
 
 newest() { find "$packages/" -name "$1" | awk -F/ '{ print $NF "\t" $0 }' | sort -V | tail -n 1 | cut -f 2; }
@@ -125,6 +186,7 @@ step_prepare() {
     [ -s "pki/$certificate.pem" ] || rm -f "${part_of[$certificate]}/${file_of[$certificate]}.pem"
   done
   for part in "${parts[@]}"; do
+    ! has_failed "$part" || continue
     announce "$part: preparing ${host[$part]}"
     files=()
     if [[ $packages = *.tar.gz && ! -d $packages ]]; then
@@ -134,22 +196,39 @@ step_prepare() {
       mapfile -t files < <(newest 'lapse_*.deb' && newest "${package[$part]}_*.deb")
       [ "${package[$part]}" != lapse-server ] || mapfile -t -O 2 files < <(newest 'libraft[0-9]*.deb')
     fi
-    on "$part" prepare "${files[@]}"
+    on "$part" prepare "${files[@]}" || true
   done
   for certificate in "${certificates[@]}"; do
-    [ ! -s "pki/$certificate.pem" ] || continue
     part=${part_of[$certificate]}
-    at "$part" cat "/etc/lapse/plan/$token/$part/${file_of[$certificate]}.csr" </dev/null >pki/new.csr ||
-      die "${host[$part]} returned no signing request for $certificate. Fix the error above, and run this script again"
-    mv pki/new.csr "pki/$certificate.csr"
+    if [ -s "pki/$certificate.pem" ] || has_failed "$part"; then continue; fi
+    if at "$part" cat "/etc/lapse/plan/$token/$part/${file_of[$certificate]}.csr" </dev/null >pki/new.csr; then
+      mv pki/new.csr "pki/$certificate.csr"
+    else
+      postpone "$part" "${host[$part]} returned no signing request for $certificate; see the error above"
+    fi
   done
+}
+
+# The operator's old certificate stays in use until the new one is signed.
+install_operator_certificate() {
+  [ -s pki/operator-next.pem ] || return 0
+  if [ -e pki/operator-next.key ]; then
+    cmp -s <(openssl pkey -in pki/operator-next.key -pubout) <(openssl x509 -in pki/operator-next.pem -noout -pubkey) ||
+      die "pki/operator-next.pem was not issued for pki/operator-next.csr; replace it"
+    mkdir -p pki/before
+    cp --backup=numbered pki/operator.pem pki/before
+    mv pki/operator-next.key pki/operator.key
+  fi
+  mv pki/operator-next.pem pki/operator.pem
+  rm -f pki/operator-next.csr
 }
 
 # The names in a certificate come from the plan. Only the key of a signing request is used.
 step_sign() {
   local certificate part how key names waiting=()
-  for certificate in operator "${certificates[@]}"; do
-    [ ! -s "pki/$certificate.pem" ] || continue
+  for certificate in operator operator-next "${certificates[@]}"; do
+    if [ -s "pki/$certificate.pem" ] || has_failed "${part_of[$certificate]:-operator}"; then continue; fi
+    [[ $certificate != operator-next || -e pki/operator-next.csr ]] || continue
     rm -f "pki/$certificate.pem"
     part=${part_of[$certificate]:-} key=pki/ca.key how=(issue "${principal[$certificate]}" --name "$certificate")
     if [[ $certificate = login-signer-* ]]; then
@@ -157,10 +236,12 @@ step_sign() {
     elif [ -e "./$part/names" ]; then
       names=$(xargs <"$part/names") how+=(--host "${names// /,}")
     fi
-    if [ -e $key ]; then
+    if [ ! -e $key ]; then
+      waiting+=("pki/$certificate.csr: lapse pki ${how[*]}")
+    elif [ -e "pki/$certificate.csr" ]; then
       with_passphrase lapse pki "${how[@]}" --request "pki/$certificate.csr"
     else
-      waiting+=("pki/$certificate.csr: lapse pki ${how[*]}")
+      postpone "${part:-operator}" "pki/$certificate.csr is missing"
     fi
   done
   if [ ${#waiting[@]} -gt 0 ]; then
@@ -169,8 +250,10 @@ step_sign() {
       "An external CA must issue each certificate with the names shown here, below spiffe://$domain/, for both client and server authentication." >&2
     exit 3
   fi
+  install_operator_certificate
   for certificate in "${certificates[@]}"; do
     part=${part_of[$certificate]}
+    ! has_failed "$part" || continue
     cp "pki/$certificate.pem" "$part/${file_of[$certificate]}.pem"
     cp pki/ca.pem "$part"
     [[ $part != node[0-9]* || ! -d recovery ]] || cp recovery/recovery.pub "$part"
@@ -181,61 +264,158 @@ step_sign() {
 initialise() {
   [ ! -e "$1/initialised" ] || return 0
   announce "$1: creating its data directory"
-  on "$1" init
-  date >"$1/initialised"
-  sync "$1/initialised"
+  on "$1" init || return 1
+  { date >"$1/initialised" && sync "$1/initialised"; } || die "cannot write $1/initialised"
 }
 
+# wait_for_voters COUNT
 wait_for_voters() {
-  lapse cluster status --voters ${#node_ids[@]} --timeout "${LAPSE_TIMEOUT:-5m}" >/dev/null ||
-    die "the cluster does not have the ${#node_ids[@]} voters of the plan. Check that all nodes can reach each other on their peer port (7401 by default)"
+  lapse cluster status --voters "$1" --timeout "${LAPSE_TIMEOUT:-5m}" >/dev/null && return
+  postpone cluster "it does not have $1 healthy voters; check that the nodes can reach each other's peer port (7401)"
+  return 1
+}
+
+# Sets `status` to the output of `lapse cluster status`, which is_member and has_failed_node read.
+read_status() {
+  status=$(lapse cluster status --timeout "${LAPSE_TIMEOUT:-1m}") && return
+  postpone cluster "no node is available; check the client port (7400) from here, and the next port between the nodes"
+  return 1
+}
+is_member() { grep -q "^$1 " <<<"$status"; }
+
+# has_failed_node [members]: succeeds if a node of the plan has failed, or only if such a node is also a member.
+has_failed_node() {
+  local id
+  for id in "${node_ids[@]}"; do
+    if has_failed "node$id" && { [ $# = 0 ] || is_member "$id"; }; then return 0; fi
+  done
+  return 1
+}
+
+# A replaced node that is still running may be needed for the quorum, so it stays while another node has failed.
+remove_replaced_nodes() {
+  local node id
+  for node in ${removed//,/ }; do
+    id=${node%%=*}
+    if is_member "$id" && has_failed_node; then
+      postpone cluster "node $id is not replaced while another node has failed"
+    elif is_member "$id" && ! lapse cluster remove-node "$id"; then
+      postpone cluster "node $id could not be removed; see the error above"
+    else
+      rm -f "removed/node$id/member"
+    fi
+  done
+}
+
+# add_node ID: a new voter enlarges the quorum, so all members must be available.
+add_node() {
+  local id=$1
+  [ ! -e "node$id/member" ] || die "node $id was removed from the cluster; to replace it, run:" \
+    "lapse cluster plan --out $PWD --replace ${host[node$id]} NEW-HOST"
+  if has_failed cluster || has_failed_node members; then
+    postpone "node$id" "it is not added while a member of the cluster has failed"
+    return
+  fi
+  awk '$1 == "cluster" { print $2 }' <<<"$status" >"node$id/cluster-id"
+  { initialise "node$id" && on "node$id" start; } || return 0
+  if lapse cluster add-node "$id" "${peer[node$id]}" --timeout "${LAPSE_TIMEOUT:-1m}"; then
+    read_status && wait_for_voters "$(grep -cE '^[0-9]+ ' <<<"$status")" || return 0
+  else
+    postpone cluster "node $id has not joined; see the error above"
+  fi
+}
+
+# Each restart requires that all other nodes are healthy.
+restart_changed_nodes() {
+  local id
+  if has_failed cluster || has_failed_node; then
+    announce "no node is restarted, so changes of lapsed.conf are not in effect yet"
+    return
+  fi
+  wait_for_voters ${#node_ids[@]} || return 0
+  for id in "${node_ids[@]}"; do
+    on "node$id" restart && wait_for_voters ${#node_ids[@]} || return 0
+  done
 }
 
 step_nodes() {
-  local id node status
+  local id status
   for id in "${node_ids[@]}"; do
-    [[ ,$first != *,$id=* ]] || initialise "node$id"
-  done
-  for id in "${node_ids[@]}"; do
-    [ ! -e "node$id/initialised" ] || { announce "node$id: starting" && on "node$id" start; }
-  done
-  status=$(lapse cluster status --timeout "${LAPSE_TIMEOUT:-1m}") ||
-    die "no node is available; see the error above. Check that the client port (7400 by default) is open from this machine, and the next port between the nodes"
-  for node in ${removed//,/ }; do
-    ! grep -q "^${node%%=*} " <<<"$status" || lapse cluster remove-node "${node%%=*}"
+    if [[ ,$first != *,$id=* || -e node$id/restore-id ]] || has_failed "node$id"; then continue; fi
+    initialise "node$id" || true
   done
   for id in "${node_ids[@]}"; do
-    ! grep -q "^$id " <<<"$status" || continue
-    [ ! -e "node$id/member" ] || die "node $id was removed from the cluster; to replace it, run: lapse cluster plan --out $PWD --replace ${host[node$id]} NEW-HOST"
-    awk '$1 == "cluster" { print $2 }' <<<"$status" >"node$id/cluster-id"
-    initialise "node$id"
-    on "node$id" start
-    lapse cluster add-node "$id" "${peer[node$id]}" --timeout "${LAPSE_TIMEOUT:-1m}"
-    lapse cluster status --voters $(($(lapse cluster status | grep -cE "^[0-9]+ "))) --timeout "${LAPSE_TIMEOUT:-5m}" >/dev/null
+    if [ ! -e "node$id/initialised" ] || has_failed "node$id"; then continue; fi
+    announce "node$id: starting"
+    on "node$id" start || true
   done
-  wait_for_voters
+  read_status || return 0
+  remove_replaced_nodes
   for id in "${node_ids[@]}"; do
-    touch "node$id/member"
-    on "node$id" restart
-    wait_for_voters
+    is_member "$id" || has_failed "node$id" || add_node "$id"
+    ! is_member "$id" || touch "node$id/member"
   done
+  restart_changed_nodes
   grep -qx "$name" <<<"$(lapse profile list --output id)" || { lapse profile add "$name" >/dev/null && lapse profile use "$name"; }
 }
 
-# Each role is assigned only once, so that a role that an operator has removed is not restored. A new database extends the scope.
-step_others() {
-  local part
-  for part in "${parts[@]:${#node_ids[@]}}"; do
-    announce "$part: starting"
-    # shellcheck disable=SC2086 # a role, and its flags
-    grep -qsxF "${role[$part]}" "$part/has-role" || lapse cluster roles set "spiffe://$domain/${principal[$part]}" ${role[$part]} --yes
-    echo "${role[$part]}" >"$part/has-role"
-    on "$part" start
+# assign_role PART: a role is assigned again only if it has changed in the plan, so that a role that an operator has
+# removed is not restored.
+assign_role() {
+  local words
+  ! grep -qsxF "${role[$1]}" "$1/has-role" || return 0
+  read -ra words <<<"${role[$1]}"
+  if ! lapse cluster roles set "spiffe://$domain/${principal[$1]}" "${words[@]}" --yes; then
+    postpone "$1" "its role could not be assigned; see the error above"
+    return 1
+  fi
+  date +%s >"$1/role-time"
+  echo "${role[$1]}" >"$1/has-role"
+}
+
+# retire DIRECTORY: the service is stopped first, so that it can deregister. It loses its role even if that fails.
+retire() {
+  local part=${1#retiring/} status=0 path=proxy/${1#retiring/}
+  [ "$part" != backup ] || path=workload/backup
+  announce "$part: removing"
+  if [ -e "$1/stopped" ] || time_limit=120 on "$1" remove; then
+    touch "$1/stopped"
+  else
+    remaining[$1]="it was not stopped on ${host[$1]}; if that machine is gone permanently, run: touch $1/stopped"
+  fi
+  lapse cluster roles set "spiffe://$domain/$path" --remove >/dev/null || status=$?
+  if [[ $status = [036] ]]; then # 3 and 6 mean that it had no role.
+    touch "$1/has-no-role"
+  else
+    postpone "$1" "its role could not be removed; see the error above"
+  fi
+}
+
+# wait_for_agent PART: an agent's service is active before it has reached the cluster.
+wait_for_agent() {
+  local deadline=$((SECONDS + 60))
+  until grep -qE " registered .*[/:]$1 " <<<"$(lapse points)"; do
+    ((SECONDS < deadline)) || { postpone "$1" "it has not registered; see: journalctl -u lapse-agent" && return; }
+    sleep 0.5
   done
 }
 
-# certificates_of ID: prints the files of a node's certificates and login signers, including those that `renew` has superseded.
-certificates_of() { find pki -maxdepth 2 -regextype posix-extended -regex "pki/(before/)?(node|login-signer-)$1\.pem(\.~[0-9]+~)?" | sort; }
+step_others() {
+  local part
+  for part in "${retiring[@]}"; do retire "$part"; done
+  for part in "${parts[@]:${#node_ids[@]}}"; do
+    ! has_failed "$part" || continue
+    announce "$part: starting"
+    { assign_role "$part" && on "$part" start; } || continue
+    [ ! -e "$part/agent.conf" ] || has_failed cluster || wait_for_agent "$part"
+  done
+}
+
+# certificates_of NAME...: prints the files of these certificates, including those that `renew` has superseded.
+certificates_of() {
+  local each
+  for each in "$@"; do find pki -maxdepth 2 -type f \( -name "$each.pem" -o -name "$each.pem.~*~" \); done | sort
+}
 
 # needs_revocation FILE: succeeds if the certificate is valid under pki/ca.pem, and no CRL in that file lists it.
 needs_revocation() {
@@ -245,29 +425,55 @@ needs_revocation() {
   openssl verify -partial_chain -CAfile pki/ca.pem -untrusted "$1" "$1" &>/dev/null && ! grep -qx " *Serial Number: ${serial#*=}" <<<"$crls"
 }
 
-# This step runs last, so that a node that is still running leaves the cluster before its peers reject it, and so that a
-# missing CA key does not delay the replacement.
-step_revoke() {
-  local node file files key part pending=()
-  [ -n "$removed" ] || return 0
-  for node in ${removed//,/ }; do
-    files=$(certificates_of "${node%%=*}")
-    [ -n "$files" ] || echo "run.sh: warning: pki/ contains no certificate of the replaced node ${node%%=*}, so none was revoked" >&2
-    for file in $files; do
-      needs_revocation "$file" || continue
-      key=pki/ca.key
-      [[ $file != */login-signer-* ]] || key=pki/login-ca.key
-      [ ! -e $key ] || { announce "revoking $file" && with_passphrase lapse pki revoke "$file" >/dev/null; } || true # Checked on the next line.
-      ! needs_revocation "$file" || pending+=("$file")
-    done
+# revoke_certificates NAME...: appends the files that it cannot revoke to `pending`.
+revoke_certificates() {
+  local file files key
+  files=$(certificates_of "$@")
+  [ -n "$files" ] || echo "run.sh: warning: pki/ contains no certificate of $1, so none was revoked" >&2
+  for file in $files; do
+    needs_revocation "$file" || continue
+    key=pki/ca.key
+    [[ $file != */login-signer-* ]] || key=pki/login-ca.key
+    [ ! -e $key ] || { announce "revoking $file" && with_passphrase lapse pki revoke "$file" >/dev/null; } || true
+    ! needs_revocation "$file" || pending+=("$file")
   done
+}
+
+# supersede CERTIFICATE: makes the next run issue this certificate again, with a new key.
+supersede() {
+  mkdir -p pki/before
+  rm -f "pki/$1.csr"
+  [ ! -e "pki/$1.pem" ] || mv --backup=numbered "pki/$1.pem" pki/before
+}
+
+# This step runs last, so that a node that is still running leaves the cluster before its peers reject it, and so that a
+# missing CA key does not delay the replacement. It requires no quorum.
+step_revoke() {
+  local node id part n_pending pending=()
+  for node in ${removed//,/ }; do
+    id=${node%%=*}
+    if [ -e "removed/node$id/member" ]; then
+      postpone "removed/node$id" "its certificates are not revoked until the step nodes has removed it from the cluster"
+    else
+      revoke_certificates "node$id" "login-signer-$id"
+    fi
+  done
+  for part in "${retiring[@]}"; do
+    n_pending=${#pending[@]}
+    revoke_certificates "${part#retiring/}"
+    [[ -e $part/stopped && -e $part/has-no-role && ${#pending[@]} = "$n_pending" ]] || continue
+    supersede "${part#retiring/}"
+    mkdir -p removed
+    mv -T --backup=numbered "$part" "removed/${part#retiring/}"
+  done
+  announce "installing the CA certificates and CRLs"
   for part in "${parts[@]}"; do
-    announce "$part: installing the CRLs"
     cp pki/ca.pem "$part"
-    on "$part" start
+    time_limit=60 on "$part" trust || true
   done
   [ ${#pending[@]} -gt 0 ] || return 0
-  printf '%s\n' "These certificates of replaced nodes are still valid, because the key of their CA is not available here:" "${pending[@]/#/  }" \
+  printf '%s\n' "These certificates of removed machines are still valid, because their CA's key is not here:" \
+    "${pending[@]/#/  }" \
     "Run 'lapse pki revoke FILE' where the key is, or append your CA's CRL (PEM) to pki/ca.pem. Then run this script again." \
     "If your CA publishes no CRL, delete the file: the certificate then remains valid until it expires." >&2
   exit 3
@@ -279,7 +485,7 @@ step_adopt() {
   for id in "${node_ids[@]}"; do
     [ ! -e "node$id/initialised" ] || continue
     announce "node$id: adopting ${host[node$id]}"
-    on "node$id" adopt >"node$id/lapsed.conf.new"
+    on "node$id" adopt >"node$id/lapsed.conf.new" || exit
     mv "node$id/lapsed.conf.new" "node$id/lapsed.conf"
     date >"node$id/initialised"
   done
@@ -288,31 +494,38 @@ step_adopt() {
 }
 
 step_check() {
+  [ ${#remaining[@]} = 0 ] || return 0
   announce "checking"
   lapse cluster check .
+}
+
+# renew [PART...]
+renew() {
+  local part certificate
+  for part in "$@"; do
+    [[ " ${parts[*]} operator " = *" $part "* ]] || die "$part is not in this plan; the parts are: ${parts[*]} operator"
+  done
+  for certificate in "${certificates[@]}"; do
+    [[ $# -gt 0 && " $* " != *" ${part_of[$certificate]} "* ]] || supersede "$certificate"
+  done
+  [[ $# = 0 || " $* " = *" operator "* ]] || return 0
+  install_operator_certificate
+  [[ -e pki/operator-next.key || ! -e pki/operator.pem ]] || create_key operator-next
 }
 
 if [ "${1:-}" = --help ]; then sed -n '2,/^set /s/^# \?//p' run.sh && exit; fi
 exec 9<.
 flock -n 9 || die "another run.sh is running in this directory; wait until it finishes"
-if [ "${1:-}" = renew ] || [ "${1:-}" = reinstall ]; then
-  mode=$1 && shift
-  [[ $mode = renew || " $* " =~ ^(\ node[0-9]+)+\ $ ]] || die "specify the nodes, as in: run.sh reinstall node1 node2"
-  for part in "$@"; do [ -n "${host[$part]:-}" ] || die "$part is not a part of this plan; the parts are: ${parts[*]}"; done
-  mkdir -p pki/before
-  for certificate in "${certificates[@]}"; do
-    [[ $# = 0 || " $* " = *" ${part_of[$certificate]} "* ]] || continue
-    rm -f "pki/$certificate.csr"
-    [ ! -e "pki/$certificate.pem" ] || mv --backup=numbered "pki/$certificate.pem" pki/before
-  done
-  if [ "$mode" = reinstall ]; then
-    parts=("$@") certificates=()
-    for part in "$@"; do certificates+=("$part" "login-signer-${part#node}"); done
-    step_prepare
-    step_sign
-    for part in "$@"; do on "$part" files; done
-    exit
-  fi
+trap report_remaining EXIT
+if [[ ${1:-} = @(restore|open) ]]; then
+  # shellcheck source=/dev/null
+  . ./restore.sh
+  "$1_cluster" "${@:2}" 9>&-
+  set --
+elif [[ -d restore && $* != @(keys|sign|revoke|keys sign) ]]; then
+  die "a restore is in progress; complete it with 'run.sh restore' and 'run.sh open', or remove the directory restore"
+elif [ "${1:-}" = renew ]; then
+  renew "${@:2}"
   set --
 fi
 [ $# -gt 0 ] || set -- keys prepare sign nodes others revoke check

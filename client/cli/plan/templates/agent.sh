@@ -1,0 +1,45 @@
+#!/bin/bash
+# Installs an agent on @HOST@.
+# Run it on that machine as root, with the other files of this directory. run.sh does this for you.
+#
+#   install.sh prepare   installs the packages, and creates a key and its signing request in
+#                        /etc/lapse/plan/@TOKEN@/@PART@/agent.csr
+#   install.sh start     starts the service, or reloads it. Requires agent.pem, ca.pem and the enforcer role
+#   install.sh trust     installs only ca.pem
+#   install.sh remove    stops the service, and deletes its key
+#
+# `lapse cluster plan` overwrites this file. Your own settings belong in agent.conf.
+set -euo pipefail
+cd "$(dirname "$0")"
+part=@PART@ token=@TOKEN@
+identity=spiffe://@DOMAIN@/proxy/$part
+. ./common.sh
+
+step_prepare() {
+  is_ours agent.conf
+  install_package lapse-agent
+  request agent $identity
+}
+
+# Prints the settings that a reload does not apply.
+startup_settings() { awk '/^\[/ { is_live = /^\[(map |log\])/ } !is_live && /^[^#;[]/' "$1"; }
+
+step_start() {
+  install_ca_file
+  install_certificate agent lapse-agent $identity
+  lapse agent --config agent.conf --check-config >/dev/null
+  install_file agent.conf /etc/lapse/agent.conf
+  if ! systemctl is-active --quiet lapse-agent; then
+    systemctl enable --quiet --now lapse-agent || die_with_log lapse-agent
+  elif is_new agent.conf; then
+    systemctl reload lapse-agent || die_with_log lapse-agent
+    cmp -s <(startup_settings agent.conf) <(startup_settings "$state/agent.conf") ||
+      echo "$part has new settings. A restart briefly denies access, so run this at a suitable time:" \
+        "systemctl restart lapse-agent"
+  fi
+  remember agent.conf
+}
+
+step_remove() { uninstall agent agent.conf lapse-agent; }
+
+run_step "$@"

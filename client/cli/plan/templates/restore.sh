@@ -1,0 +1,219 @@
+# The commands `run.sh restore` and `run.sh open`. run.sh sources this file, and `lapse cluster plan` overwrites it.
+#
+#   restore   stop all nodes --> choose the seed node --> start a new epoch on it --> print the state for review
+#   open      open the cluster --> mark the other nodes as new --> run.sh adds them like any other new node
+#
+# Both commands can be repeated. The directory restore/ holds their state, and exists until the cluster is open:
+#
+#   arguments      the arguments of `restore`; with other arguments, the restore starts again
+#   seed, id       the node that is restored, and the value that identifies this restore in each node's restore-id
+#   nodeN          the node has been stopped; the file has the output of its step `stop`
+#   lapse.backup   the backup, unless a surviving node is the source
+#   audit/         the audit records since the restored revision, if the backup machine has any
+#   ready          the cluster awaits the review
+# shellcheck shell=bash disable=SC2034,SC2154 # run.sh defines and reads the global variables.
+
+# Stops each node that has not been stopped yet. A machine that does not respond is presumed lost.
+stop_nodes() {
+  local id
+  for id in "${node_ids[@]}"; do
+    [ ! -e "restore/node$id" ] || continue
+    announce "node$id: stopping"
+    if on "node$id" stop >restore/output; then mv restore/output "restore/node$id"; fi
+  done
+}
+
+# Prints the hosts on which an old node could still be running.
+unstopped_hosts() {
+  local id node
+  for id in "${node_ids[@]}"; do [ -e "restore/node$id" ] || echo "${host[node$id]}"; done
+  for node in ${removed//,/ }; do [ ! -e "removed/node${node%%=*}/member" ] || echo "${node#*=}"; done
+}
+
+# Prints "TERM ENTRY NODE" for each stopped node, starting with the most recent data. A node without data has term 0.
+list_positions() {
+  local id position
+  for id in "${node_ids[@]}"; do
+    [ -e "restore/node$id" ] || continue
+    position=$(sed -nE 's/^position +term ([0-9]+), entry ([0-9]+)$/\1 \2/p' "restore/node$id" | head -n 1)
+    echo "${position:-0 0} node$id"
+  done | sort -s -k 1,1nr -k 2,2nr
+}
+
+# choose_seed SOURCE: a backup goes to the node with the least recent data, so that a better survivor stays usable.
+choose_seed() {
+  local positions term entry
+  positions=$(list_positions)
+  [ -n "$positions" ] || die "no node's machine is available; install new machines with the same host names"
+  awk '$1 > 0 { print $3 " has data up to term " $1 ", entry " $2 }' <<<"$positions"
+  case $1 in
+  survivor) read -r term entry seed <<<"$positions" ;;
+  node*) read -r term entry seed < <(grep " $1\$" <<<"$positions") || die "$1 is not available; see the error above" ;;
+  *) read -r _ _ seed < <(sort -s -k 1,1n -k 2,2n <<<"$positions") ;;
+  esac
+  [ "${term:-}" != 0 ] || die "there is no usable data on $seed; restore from a backup: ./run.sh restore backup"
+  date -u +%Y%m%dT%H%M%SZ >restore/id
+  echo "$seed" >restore/seed
+}
+
+# fetch_backup SOURCE
+fetch_backup() {
+  [[ $1 != @(survivor|node*) && ! -e restore/lapse.backup ]] || return 0
+  if [ "$1" = backup ]; then
+    announce "fetching the latest backup"
+    filter="cat" on backup latest >restore/output || die "there is no backup to restore; specify a copy as the source"
+  else
+    cp "$1" restore/output
+  fi
+  mv restore/output restore/lapse.backup
+}
+
+# A reinstalled machine gets new keys. Every node must name the seed in node.join, or it would reject its connection.
+prepare_nodes() {
+  local id
+  for id in "${node_ids[@]}"; do
+    if grep -qsx "no key" "restore/node$id"; then
+      supersede "node$id"
+      supersede "login-signer-$id"
+      sed -i '/^no key$/d' "restore/node$id"
+    fi
+    [ "node$id" = "$seed" ] || grep -qE "^join *=(.*[ ,])?${seed#node}=" "node$id/lapsed.conf" ||
+      sed -i "/^join *=/d; /^\[node\]/a join = ${seed#node}=${peer[$seed]}" "node$id/lapsed.conf"
+  done
+  # The other parts are left to `open`, because they must not delay the restore.
+  local parts=("${parts[@]:0:${#node_ids[@]}}") certificates=("${certificates[@]:0:2*${#node_ids[@]}}")
+  step_prepare
+  step_sign
+}
+
+# Directs all calls to the seed, because an old node that could not be stopped may still respond.
+use_seed() {
+  local endpoint
+  for endpoint in ${LAPSE_ENDPOINTS//,/ }; do
+    [ "${endpoint%:*}" != "${peer[$seed]%:*}" ] || at_seed=(--endpoints "$endpoint")
+  done
+  exports=()
+  [ ! -d restore/audit ] || exports=(--export restore/audit --keys restore/audit/keys)
+}
+
+# fetch_audit REVISION: keeps the backed-up audit records only if they extend beyond the restored revision.
+fetch_audit() {
+  local verdict
+  [ ! -d restore/audit ] || return 0
+  rm -rf restore/fetched
+  mkdir restore/fetched
+  if [ -z "$backup" ] || ! filter="cat" on backup "audit $1" >restore/output ||
+    ! tar -xf restore/output --no-same-owner -C restore/fetched ||
+    ! verdict=$(lapse audit verify restore/fetched --keys restore/fetched/keys --output json); then
+    warnings+=("No valid backup of the audit log was found, so revocations and locks after revision $1 are LOST."
+      "If you have a copy, open the cluster with: --export DIR/audit/epoch-N --keys DIR/audit/epoch-N/keys")
+  elif [ "$(grep -oP '"last_revision": ?\K[0-9]+' <<<"$verdict")" -gt "$1" ]; then
+    mv restore/fetched restore/audit
+  else
+    warnings+=("The backup of the audit log has no record after revision $1, so any later change is LOST.")
+  fi
+}
+
+# assign_lost_roles UNIX-TIME: repeats the assignments since that time. An older role may have been removed on purpose.
+assign_lost_roles() {
+  local part words
+  for part in "${parts[@]:${#node_ids[@]}}"; do
+    [[ -e $part/has-role && -e $part/role-time && $(<"$part/role-time") -ge $1 ]] || continue
+    read -ra words <"$part/has-role"
+    lapse cluster roles set "spiffe://$domain/${principal[$part]}" "${words[@]}" --yes "${at_seed[@]}"
+  done
+}
+
+print_review() {
+  local preview list unstopped
+  for list in locks "cluster roles list" "policy list"; do
+    announce "lapse $list"
+    # shellcheck disable=SC2086 # A command has several words.
+    lapse $list "${at_seed[@]}"
+  done
+  announce "changes since the restored state"
+  # Without --old-nodes-stopped, the command only reports what it would do.
+  preview=$(lapse cluster open --unsigned "${exports[@]}" "${at_seed[@]}" 2>&1) || true
+  grep -v 'nothing was changed' <<<"$preview"
+  grep -q 'nothing was changed' <<<"$preview" ||
+    warnings+=("The cluster cannot be opened with the records in restore/audit. To do without them, delete them.")
+  unstopped=$(unstopped_hosts | xargs)
+  [ -z "$unstopped" ] || warnings+=("No node was stopped on $unstopped. Power off those machines.")
+  [ ${#warnings[@]} = 0 ] || printf 'WARNING: %s\n' "${warnings[@]}"
+  echo "The cluster is restored on $seed, and is still closed. Review the output above, and repeat missing changes."
+  echo "Then run: ./run.sh open${unstopped:+ --old-nodes-stopped}"
+}
+
+restore_cluster() {
+  local source=${1:-} flag flags='' seed at_seed exports warnings=() files=()
+  if [[ " survivor ${backup:+backup} ${node_ids[*]/#/node} " != *" $source "* || -z $source ]]; then
+    [ -f "$restore_file" ] || die "specify survivor, a node, ${backup:+backup, }or a backup file; see: run.sh --help"
+    source=$restore_file
+  fi
+  for flag in "${@:2}"; do
+    case $flag in
+    --keep-grants) flags+=" $flag" ;;
+    --sole-operator) flags+=" --operator spiffe://$domain/user/operator" ;;
+    *) die "unknown flag $flag; see: run.sh --help" ;;
+    esac
+  done
+  resume="restore $*"
+  if [ ! -e restore/seed ] && lapse cluster status --timeout 5s &>/dev/null; then
+    die "the cluster has a quorum, so nothing was changed; to restore it anyway, first stop lapsed on all nodes"
+  fi
+  if ! grep -qsxF "$source$flags" restore/arguments; then
+    rm -rf restore
+    mkdir -m 700 restore
+    echo '*' >restore/.gitignore
+    echo "$source$flags" >restore/arguments
+  fi
+  # The timers must not add backups of the closed cluster, which a repeated restore would then choose.
+  [ -z "$backup" ] || time_limit=60 on backup stop || true
+  fetch_backup "$source"
+  stop_nodes
+  [ -e restore/seed ] || choose_seed "$source"
+  seed=$(<restore/seed)
+  prepare_nodes
+  announce "$seed: restoring"
+  cp restore/id "$seed/restore-id"
+  date >"$seed/initialised"
+  [ ! -e restore/lapse.backup ] || files=("$PWD/restore/lapse.backup")
+  on "$seed" "restore '${peer[$seed]}'$flags" "${files[@]}" >restore/restored || exit
+  grep -E '^(cluster|revision|time|grants) ' restore/restored
+  fetch_audit "$(grep -m 1 -oP '^revision +\K[0-9]+$' restore/restored)"
+  use_seed
+  lapse cluster status --voters 1 --timeout "${LAPSE_TIMEOUT:-5m}" "${at_seed[@]}" >/dev/null
+  assign_lost_roles "$(date -d "$(grep -m 1 -oP '^time +\K.*' restore/restored)" +%s)"
+  print_review
+  touch restore/ready
+  remaining=() # Lost machines are expected here. `open` tries them again.
+  exit 0
+}
+
+open_cluster() {
+  local id seed at_seed exports unstopped flags=("$@") command=(lapse)
+  [ -e restore/ready ] || die "no restore awaits its review; run 'run.sh restore' first, or 'run.sh' after an opening"
+  resume="open $*" seed=$(<restore/seed)
+  use_seed
+  stop_nodes
+  unstopped=$(unstopped_hosts | xargs)
+  if [[ " $* " != *" --old-nodes-stopped "* ]]; then
+    [ -z "$unstopped" ] || die "nothing was changed, because an old node may still run on $unstopped." \
+      "Power off those machines, and add --old-nodes-stopped"
+    flags+=(--old-nodes-stopped)
+  fi
+  [[ " $* " != *" --export"* ]] || exports=()
+  [[ " $* " = *" --unsigned "* ]] || command=(with_passphrase lapse)
+  [[ " $* " = *" --unsigned "* || " $* " = *" --recovery-key"* ]] || flags+=(--recovery-key recovery/recovery.key)
+  "${command[@]}" cluster open "${flags[@]}" "${exports[@]}" "${at_seed[@]}"
+  for id in "${node_ids[@]}"; do
+    [ "node$id" != "$seed" ] || continue
+    rm -f "node$id"/{initialised,member}
+    cp restore/id "node$id/restore-id"
+    ! grep -qsx "no key" "restore/node$id" || { supersede "node$id" && supersede "login-signer-$id"; }
+  done
+  rm -f removed/node*/member
+  sync -f .
+  rm -r restore
+  resume=
+}
