@@ -1,4 +1,4 @@
-/* Minimum and maximum of two int64_t values, the type of all times and durations. */
+/* Minimum and maximum of two values. Times and durations are int64_t, and revisions are uint64_t. */
 #ifndef LAPSE_BASE_MINMAX_H
 #define LAPSE_BASE_MINMAX_H
 
@@ -10,6 +10,16 @@ static inline int64_t min_i64(int64_t a, int64_t b)
 }
 
 static inline int64_t max_i64(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
+static inline uint64_t min_u64(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t max_u64(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
 }

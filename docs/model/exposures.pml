@@ -252,7 +252,8 @@ end:
     :: d_step { (HAS(command[0].awaited, i) && KNOWS(i, command[0].at)) ||
                 (HAS(command[1].awaited, i) && KNOWS(i, command[1].at)) ->
         overdue = (HAS(command[0].awaited, i) -> command[0].at : command[1].at);
-        unconfirmed[i] = (RULE(E2_TIMEOUT) -> overdue : 0);
+        /* The exposure matches the commands only if its window includes the grant. */
+        unconfirmed[i] = (RULE(E2_TIMEOUT) && (grant_ended_at > confirmed[i] || unconfirmed[i] != 0) -> overdue : 0);
         release_barriers(i, overdue) }
     /* The instance's lease has expired. */
     :: d_step { IS_LIVE(i) ->

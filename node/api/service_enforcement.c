@@ -25,6 +25,7 @@
 #include "node/api/point_stream.h"
 #include "node/api/services.h"
 #include "proto/api/encode.h"
+#include "proto/command/levels.h"
 
 /* Number of progress marks (messages with the current revision) per lease duration, which equals the point's ping rate.
  * No separate marks are sent if the pongs carry them. */
@@ -157,7 +158,8 @@ static void send_registered(struct point_stream *stream)
                                           .time_ms = position.time_ms,
                                           .lease_ms = stream->lease_ms,
                                           .node_id = subscription->edge->config->node_id,
-                                          .domains = local_domains_list(&subscription->edge->own)};
+                                          .domains = local_domains_list(&subscription->edge->own),
+                                          .level = subscription->core_request->feature_level};
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
     struct wire_reader reader = wire_reader(buf_slice(&stream->history));
@@ -367,7 +369,8 @@ static void complete_registration(const struct point_stream *stream, struct poin
     struct buf parsed = registration->command;
     CHECK(lapse_is_ok(command_decode(buf_slice(&parsed), &command)));
     command.register_point.synchronizing = stream->sync.state == POINT_SYNC_LOADING;
-    command.register_point.confined = stream->is_confined && stream->subscription.core_request->may_be_confined;
+    command.register_point.confined =
+        stream->is_confined && stream->subscription.core_request->feature_level >= LEVEL_SECOND;
     buf_init(&registration->command, parsed.max);
     CHECK(lapse_is_ok(command_encode(&command, &registration->command)));
     buf_free(&parsed);

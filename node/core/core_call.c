@@ -225,7 +225,7 @@ static void run_guard_open(struct core_call *call)
     /* An instance that resumes after its deregistration may have had a lease, so barriers must not skip it. */
     call->synchronizing =
         call->registered ? point.synchronizing : store_level(store) >= LEVEL_SECOND && call->scan.point.len == 0;
-    call->may_be_confined = store_level(store) >= LEVEL_SECOND;
+    call->feature_level = store_level(store);
     call->activation_revision = call->registered ? point.activation_revision : 0;
     /* Detect an instance that a newer one has replaced. Otherwise a machine that resumes from suspension would register
      * again and fence its working replacement. */

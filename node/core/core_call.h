@@ -216,7 +216,7 @@ struct core_call {
     struct buf guards;
     /* GUARD_OPEN: `instance` is synchronizing, or is not registered and may register as synchronizing. */
     bool synchronizing;
-    bool may_be_confined;         /* GUARD_OPEN: the feature level allows RegisterPointCommand.confined. */
+    uint32_t feature_level;       /* GUARD_OPEN: the cluster's feature level. */
     uint64_t activation_revision; /* GUARD_OPEN: the revision at which `instance` was activated, or 0. */
     bool superseded;              /* GUARD_OPEN: `instance` is no longer registered, and another process has its id. */
     bool registered;              /* GUARD_OPEN: `instance` is registered. */

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 
 /* Maximum size of the receipts in one command. The rest of the command is small. */
 #define RECEIPTS_BYTES_MAX (LIMIT_COMMAND_BYTES - 2048u)
@@ -221,11 +222,14 @@ static void add_receipt(struct lease_leader *leader, struct lease_barrier *barri
     if (leader->time_read_us != now_us) /* The receipts of one report get the same time, so that they can be merged. */
         leader->time_ms = leader->io.time_ms(leader->arg);
     leader->time_read_us = now_us;
-    leader->receipts[leader->n_receipts++] = (struct lease_receipt){.barrier = barrier->id,
-                                                                    .instance = point->link.id,
-                                                                    .level = level,
-                                                                    .time_ms = leader->time_ms,
-                                                                    .ready_us = now_us};
+    const bool has_window = level == RECEIPT_FAILED && store_level(leader->store) >= LEVEL_SECOND;
+    leader->receipts[leader->n_receipts++] =
+        (struct lease_receipt){.barrier = barrier->id,
+                               .instance = point->link.id,
+                               .level = level,
+                               .time_ms = leader->time_ms,
+                               .confirmed_revision = has_window ? point->enforced : 0,
+                               .ready_us = now_us};
     leader->decided_levels[level]++;
     leader->barrier_complete |= ++barrier->ready >= barrier->needed;
 }
@@ -294,7 +298,8 @@ static uint32_t propose_some(struct lease_leader *leader, uint32_t i, uint32_t e
     for (uint32_t n = 0;
          i < end && n < LIMIT_RECEIPTS_PER_COMMAND && bytes.len + RECEIPT_BYTES_MAX <= RECEIPTS_BYTES_MAX; n++) {
         const struct lease_receipt *from = &leader->receipts[i++];
-        struct receipt receipt = {from->barrier, from->instance, from->level, from->time_ms};
+        struct receipt receipt = {from->barrier, from->instance, from->level, from->time_ms,
+                                  .confirmed_revision = from->confirmed_revision};
         size_t n_others = 0, capacity = RECEIPTS_BYTES_MAX - RECEIPT_BYTES_MAX - bytes.len;
         while (i < end && n_others < capacity / sizeof others[0] && are_alike(from, &leader->receipts[i]))
             others[n_others++] = leader->receipts[i++].instance;

@@ -145,6 +145,7 @@ struct lease_receipt {
     struct random_id instance;
     enum receipt_level level;
     int64_t time_ms;
+    uint64_t confirmed_revision; /* As in struct receipt. */
     int64_t ready_us;
 };
 

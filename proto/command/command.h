@@ -67,6 +67,8 @@ struct receipt {
     /* The IDs of further instances with the same receipt, 16 bytes each. Set only in commands, with
      * RECEIPT_ENFORCED. */
     struct slice others;
+    /* The last revision that the instance has confirmed, or 0. Set only in commands, with RECEIPT_FAILED. */
+    uint64_t confirmed_revision;
 };
 
 /* Appends the canonical encoding of a command. Returns RESOURCE_EXHAUSTED if the buffer is full. */

@@ -96,7 +96,8 @@ struct exposure_report {
     uint64_t version, revision, scan_revision;
     struct slice sessions; /* Encoded; iterate with unverified_session_next(). */
     bool truncated;
-    struct slice open_grants;           /* Encoded; iterate with exposed_grant_next(). */
+    struct slice open_grants; /* Encoded; iterate with exposed_grant_next(). */
+    uint64_t after_revision;
     uint32_t n_sessions, n_open_grants; /* Set by the decoder. */
 };
 

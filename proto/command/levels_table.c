@@ -25,6 +25,8 @@ const struct level_field level_fields[] = {
     {&layout_disk_register_point_command, 15, LEVEL_SECOND},
     {&layout_disk_resolve_exposure_command, 4, LEVEL_SECOND},
     {&layout_exposure_report, 6, LEVEL_SECOND},
+    {&layout_exposure_report, 7, LEVEL_SECOND},
+    {&layout_disk_receipt, 6, LEVEL_SECOND},
     {NULL, 0, 0},
 };
 

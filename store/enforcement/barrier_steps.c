@@ -577,10 +577,10 @@ static bool was_checked(struct apply *apply, uint32_t item, string_id scope, uin
 }
 
 /* Records the point's receipt, if the barrier waits for it. */
-static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, enum receipt_level level,
-                           int64_t time_ms)
+static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, const struct receipt *decided)
 {
     struct store *store = apply->store;
+    const enum receipt_level level = decided->level;
     struct barriers *barriers = &store->barriers;
     const struct point_item *instance = points_at(&store->points, point);
     const struct receipt_entry *waiting = find_waiting_entry(store, item, u48_get(instance->revision));
@@ -590,7 +590,7 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, e
     const bool is_present = level == RECEIPT_ENFORCED || level == RECEIPT_FAILED;
     if (is_present)
         exposures_note_receipt(apply, point, u48_get(track_at(barriers, barrier_at(barriers, item)->track)->revision),
-                               level == RECEIPT_ENFORCED);
+                               decided);
     const bool only_checks = instance->termination == TERMINATION_NONE;
     /* From feature level 2, the record of a departed check-only point decides the outcome, and its receipt only
      * informs. The departure of a fleet therefore does not repeat a long search for each point. */
@@ -611,7 +611,7 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, e
         ((struct barrier_item *)slabs_edit(&barriers->items, item))->check_only = true;
     entry->level = (uint8_t)receipt.level;
     entry->not_ended = receipt.not_ended;
-    entry->time_ms = u48_of((uint64_t)time_ms);
+    entry->time_ms = u48_of((uint64_t)decided->time_ms);
     entry->reason = strings_intern(&store->strings, receipt.reason);
     track_count(place, u48_get(barrier_at(barriers, item)->id), at, store->strings.chunks, &store->sum);
     place->counts[0]--;
@@ -623,7 +623,7 @@ void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_
 {
     uint32_t item = barriers_find(&apply->store->barriers, receipt->barrier);
     if (item != 0 && !requires_departure(apply->store, item, point))
-        record_receipt(apply, item, point, receipt->level, receipt->time_ms);
+        record_receipt(apply, item, point, receipt);
 }
 
 void barriers_record_departure(struct apply *apply, uint32_t point, enum receipt_level level)
@@ -635,7 +635,7 @@ void barriers_record_departure(struct apply *apply, uint32_t point, enum receipt
         store->level >= LEVEL_SECOND && waits > LIMIT_DEPARTURE_RECEIPTS ? waits - LIMIT_DEPARTURE_RECEIPTS : 0;
     while (points_at(&store->points, point)->waits > deferred) {
         uint32_t newer = barrier_at(&store->barriers, item)->newer;
-        record_receipt(apply, item, point, level, apply->now_ms);
+        record_receipt(apply, item, point, &(struct receipt){.level = level, .time_ms = apply->now_ms});
         item = newer;
     }
 }

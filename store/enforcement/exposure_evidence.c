@@ -1,8 +1,10 @@
 /* Opens and resolves exposures according to the reports, confirmations and departures of enforcement points. */
 #include "store/enforcement/exposure_evidence.h"
 
+#include "base/minmax.h"
 #include "proto/command/levels.h"
 #include "proto/model.h"
+#include "store/enforcement/exposure_window.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
 #include "store/lookup/cluster_lookup.h"
@@ -81,6 +83,56 @@ static int64_t attest_time(const struct apply *apply, const struct reporter *rep
 {
     const uint32_t max_work_ms = reporter->point.max_work_ms;
     return max_work_ms == 0 ? 0 : cluster_time_after(apply->store, apply->now_ms, delay_ms + max_work_ms);
+}
+
+/* --- Windows --- */
+
+/* Returns true if the instance may have used a grant that the store does not have. */
+static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t confirmed)
+{
+    const struct point_item *item = points_at(&store->points, point);
+    struct epoch_start start;
+    if (store_epoch_start(store, &start) && u48_get(item->revision) <= start.revision)
+        /* The instance registered before a restore, so it may have used a grant issued after the backup. */
+        return true;
+    if (store_may_have_trimmed_after(store, confirmed))
+        return true;
+    uint32_t n = 0;
+    for (uint32_t i = item->first_session; i != 0; i = session_at(&store->sessions, i)->following)
+        if (++n > LIMIT_EXPOSURE_SCAN || slot_find(store, session_at(&store->sessions, i)->grant) == 0)
+            return true;
+    return false;
+}
+
+/* Returns true if the store may have removed a grant that ended at about `time_ms`. */
+static bool is_long_ago(const struct store *store, int64_t time_ms)
+{
+    return time_ms <= store->time_ms - store->retention_ms / 2;
+}
+
+/* Returns true if the instance has not accounted for the sessions of grants that the store may have removed. After a
+ * long outage of the cluster, the store removes them before the lease expires, while their barrier is still open. */
+static bool has_old_revocations(const struct store *store, const struct reporter *reporter, uint32_t point)
+{
+    const struct barriers *barriers = &store->barriers;
+    uint32_t i;
+    if (store->level < LEVEL_SECOND)
+        return false;
+    if (points_at(&store->points, point)->waits > 0 &&
+        is_long_ago(store, (int64_t)u48_get(barrier_at(barriers, barriers->open.oldest)->time_ms)))
+        return true;
+    return find_own(store, reporter, EXPOSURE_UNCONFIRMED, &i) && is_long_ago(store, exposure_at(store, i)->since_ms);
+}
+
+/* Returns `after_revision` for the window of a registered instance whose sessions are accounted for up to `revision`.
+ * Returns 0 if the exposure must cover the whole scope instead. */
+static uint64_t find_window_start(const struct store *store, const struct reporter *reporter, uint64_t revision)
+{
+    const uint32_t point = points_find(&store->points, &reporter->point.instance);
+    if (store->level < LEVEL_SECOND || revision == 0 || has_old_revocations(store, reporter, point) ||
+        may_miss_grants(store, point, revision))
+        return 0;
+    return revision;
 }
 
 /* --- Reported sessions (E1, E5) --- */
@@ -172,18 +224,63 @@ static bool record_session(struct apply *apply, const struct reporter *reporter,
     return true;
 }
 
-/* Records that the point has more unverified sessions than its report or the store can list. An operator's
- * attestation covers only the sessions that the point had at that time, so a newer report opens the exposure again. */
-static void record_truncation(struct apply *apply, const struct reporter *reporter, bool is_newer)
+/* Returns false if some of the sessions have no exposure of their own. */
+static bool record_sessions(struct apply *apply, const struct reporter *reporter, struct slice sessions)
 {
+    bool are_listed = true;
+    for (struct unverified_session session; unverified_session_next(&sessions, &session);)
+        are_listed &= record_session(apply, reporter, &session);
+    return are_listed;
+}
+
+/* Extends the window of a TRUNCATED exposure to the exposures of the process's ended instances, which the same report
+ * may resolve. Returns true if one of them is an ABSENT exposure. */
+static bool inherit_exposures(const struct store *store, const struct reporter *reporter, struct exposure *truncated)
+{
+    const struct exposure_range range = own_range(store, reporter);
+    bool has_absence = false;
+    for (uint32_t i = range.first; i < range.end; i++) {
+        const struct exposure *earlier = exposure_at(store, i);
+        struct exposed_grant exposed;
+        if (earlier->revision == 0 || is_own(reporter, earlier) || !is_same_process(reporter, earlier))
+            continue;
+        has_absence |= earlier->kind == EXPOSURE_ABSENT;
+        truncated->since_ms = min_i64(truncated->since_ms, earlier->since_ms);
+        if (earlier->widened)
+            truncated->after_revision = min_u64(truncated->after_revision, earlier->after_revision);
+        for (struct slice rest = earlier->grants; exposed_grant_next(&rest, &exposed);) {
+            const struct grant_period period = period_of_grant(store, slot_find(store, exposed.grant));
+            truncated->after_revision = min_u64(truncated->after_revision, period.ended_revision - 1);
+        }
+    }
+    return has_absence;
+}
+
+/* Records that the point has more unverified sessions than its report or the store can list. A report describes only
+ * the grants of its new sessions, so the window never shrinks. An operator's attestation covers only the sessions that
+ * the point had at that time, so a newer report opens the exposure again. */
+static void record_truncation(struct apply *apply, const struct reporter *reporter, uint64_t reported, bool is_newer)
+{
+    const struct store *store = apply->store;
     struct exposure exposure = new_exposure(apply, reporter, EXPOSURE_TRUNCATED,
                                             "the point has more unverified sessions than one report can hold");
     uint32_t i;
+    const struct exposure *old = find_own(store, reporter, EXPOSURE_TRUNCATED, &i) ? exposure_at(store, i) : NULL;
     exposure.widened = true;
-    if (!find_own(apply->store, reporter, EXPOSURE_TRUNCATED, &i))
+    exposure.after_revision = reported == 0 ? 0 : max_u64(reported, reporter->point.revision);
+    /* Only the ABSENT exposure of an earlier instance describes the grants that ended before the registration. */
+    if (!inherit_exposures(store, reporter, &exposure) && old == NULL && reported < reporter->point.revision)
+        exposure.after_revision = 0;
+    if (old == NULL || exposure.after_revision < old->after_revision)
+        exposure.after_revision = find_window_start(store, reporter, exposure.after_revision);
+    else
+        exposure.after_revision = old->after_revision;
+    if (old == NULL) {
         exposure_open(apply, &exposure);
-    else if (is_newer && exposure_at(apply->store, i)->resolution != 0)
-        exposure_replace(apply, i, &exposure, "");
+    } else if (exposure.after_revision != old->after_revision || (is_newer && old->resolution != 0)) {
+        exposure.since_ms = store->level < LEVEL_SECOND ? exposure.since_ms : min_i64(exposure.since_ms, old->since_ms);
+        exposure_replace(apply, i, &exposure, "the point reported sessions of further grants");
+    }
 }
 
 /* Stores the grants under which a leaving instance has sessions, as a hidden ABSENT exposure that the instance's end
@@ -336,7 +433,8 @@ lapse_result exposures_apply_report(struct apply *apply)
     if (!lapse_is_ok(result))
         return result;
     CHECK(lapse_is_ok(exposure_report_decode(apply->command->report_exposures.report, &report, NULL)));
-    if (report.revision > store->revision || report.scan_revision > store->revision)
+    if (report.revision > store->revision || report.scan_revision > store->revision ||
+        report.after_revision > store->revision)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
                           "the report names a revision that the cluster has not reached");
     const struct reporter reporter = read_reporter(store, item);
@@ -360,26 +458,27 @@ lapse_result exposures_apply_report(struct apply *apply)
 
     /* Open new exposures before resolving old ones, so that unverified access is covered by an exposure at every
      * revision. */
-    struct unverified_session session;
-    bool has_overflowed = false;
-    for (struct slice rest = report.sessions; unverified_session_next(&rest, &session);)
-        has_overflowed |= !record_session(apply, &reporter, &session);
+    const bool has_overflowed = !record_sessions(apply, &reporter, report.sessions);
     if (report.truncated || has_overflowed)
-        record_truncation(apply, &reporter, report.version > committed);
+        record_truncation(apply, &reporter, report.after_revision, report.version > committed);
     if (store->level >= LEVEL_SECOND)
         record_open_grants(apply, &reporter, report.open_grants);
     /* A report from before the activation does not account for the barriers that have skipped the instance (P10). */
-    if (!reporter.point.fenced && !reporter.point.synchronizing &&
-        report.revision >= reporter.point.activation_revision)
-        resolve_by_report(apply, &reporter, &report, has_overflowed);
+    if (reporter.point.fenced || reporter.point.synchronizing || report.revision < reporter.point.activation_revision)
+        return result;
+    resolve_by_report(apply, &reporter, &report, has_overflowed);
+    /* The resolved exposures may have freed capacity, and the point does not report an unchanged set again. */
+    if (has_overflowed && !report.truncated && record_sessions(apply, &reporter, report.sessions))
+        resolve_by_report(apply, &reporter, &report, false);
     return result;
 }
 
 /* --- Confirmations --- */
 
-void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revision, bool is_confirmed)
+void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revision, const struct receipt *receipt)
 {
     const struct store *store = apply->store;
+    const bool is_confirmed = receipt->level == RECEIPT_ENFORCED;
     if ((is_confirmed && exposure_at(store, 0) == NULL) ||
         points_at(&store->points, point)->termination == TERMINATION_NONE)
         return;
@@ -397,13 +496,16 @@ void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revisi
     exposure.widened = true;
     exposure.first_revision = exposure.revision = revision;
     if (old == NULL) {
+        const uint64_t confirmed = min_u64(receipt->confirmed_revision, revision - 1);
+        exposure.after_revision = find_window_start(store, &reporter, max_u64(confirmed, reporter.point.revision));
         exposure_open(apply, &exposure);
         return;
     }
     /* Replace the exposure instead of updating it, because the resulting event makes the point send another report. */
     exposure.since_ms = old->since_ms;
-    exposure.first_revision = old->first_revision < revision ? old->first_revision : revision;
-    exposure.revision = old->revision > revision ? old->revision : revision;
+    exposure.after_revision = old->after_revision;
+    exposure.first_revision = min_u64(old->first_revision, revision);
+    exposure.revision = max_u64(old->revision, revision);
     exposure_replace(apply, i, &exposure, "the point failed to confirm another revocation");
 }
 
@@ -439,23 +541,6 @@ bool exposure_may_have_lost_grants(const struct store *store, const struct expos
             (oldest == 0 || (int64_t)u48_get(store_record(store, oldest)->end_recorded_ms) >= needed_from_ms));
 }
 
-/* Returns true if the instance may have used a grant that the store does not have. */
-static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t confirmed)
-{
-    const struct point_item *item = points_at(&store->points, point);
-    struct epoch_start start;
-    if (store_epoch_start(store, &start) && u48_get(item->revision) <= start.revision)
-        /* The instance registered before a restore, so it may have used a grant issued after the backup. */
-        return true;
-    if (store_may_have_trimmed_after(store, confirmed))
-        return true;
-    uint32_t n = 0;
-    for (uint32_t i = item->first_session; i != 0; i = session_at(&store->sessions, i)->following)
-        if (++n > LIMIT_EXPOSURE_SCAN || slot_find(store, session_at(&store->sessions, i)->grant) == 0)
-            return true;
-    return false;
-}
-
 static const char *describe_end(enum point_end end)
 {
     if (end == POINT_END_LEASE_EXPIRED)
@@ -482,21 +567,6 @@ static bool has_admitted_nothing(const struct store *store, const struct point *
 {
     struct epoch_start start;
     return point->synchronizing && !(store_epoch_start(store, &start) && point->revision <= start.revision);
-}
-
-/* Returns true if the instance has an unconfirmed revocation whose grants the store may have removed. After a long
- * outage of the cluster, the store removes them before the lease expires, while their barrier is still open. */
-static bool has_old_revocations(const struct store *store, const struct reporter *reporter, uint32_t point)
-{
-    const struct barriers *barriers = &store->barriers;
-    const int64_t old_ms = store->time_ms - store->retention_ms / 2;
-    uint32_t i;
-    if (store->level < LEVEL_SECOND)
-        return false;
-    if (points_at(&store->points, point)->waits > 0 &&
-        (int64_t)u48_get(barrier_at(barriers, barriers->open.oldest)->time_ms) <= old_ms)
-        return true;
-    return find_own(store, reporter, EXPOSURE_UNCONFIRMED, &i) && exposure_at(store, i)->since_ms <= old_ms;
 }
 
 /* Returns true if many instances with this scope have just ended. Their further exposures list no grants, which bounds
@@ -557,7 +627,7 @@ static void record_check_only(struct apply *apply, struct exposure *exposure, ui
             continue;
         exposure->instance = (struct random_id){{0}};
         exposure->since_ms = old->since_ms;
-        exposure->after_revision = old->after_revision < registered ? old->after_revision : registered;
+        exposure->after_revision = min_u64(old->after_revision, registered);
         exposure->grants_dropped |= old->grants_dropped && apply->now_ms < old->until_ms + LIMIT_CHECK_ONLY_MS;
         exposure_remove(store, i);
         exposure_insert(apply, *exposure);
@@ -585,17 +655,22 @@ static void record_absence(struct apply *apply, uint32_t point, enum point_end e
         usable.after_ms = apply->now_ms - LIMIT_CHECK_ONLY_MS;
     } else {
         await_evidence(apply, &reporter, store->revision, &exposure);
-        usable.after_revision = confirmed > usable.after_revision ? confirmed : usable.after_revision;
+        usable.after_revision = max_u64(confirmed, usable.after_revision);
     }
-    const bool is_truncated = find_own(store, &reporter, EXPOSURE_TRUNCATED, &i);
+    const struct exposure *truncated =
+        find_own(store, &reporter, EXPOSURE_TRUNCATED, &i) ? exposure_at(store, i) : NULL;
+    if (truncated != NULL)
+        usable.after_revision = min_u64(usable.after_revision, truncated->after_revision);
     if (exposure.kind == EXPOSURE_CHECK_ONLY && store->level >= LEVEL_SECOND) {
         record_check_only(apply, &exposure, reporter.point.revision);
-    } else if (named.len > 0 && end == POINT_END_LEFT_OPEN && !is_truncated) {
+    } else if (named.len > 0 && end == POINT_END_LEFT_OPEN && truncated == NULL) {
         exposure.grants = named;
         exposure_open(apply, &exposure);
     } else {
+        const bool has_unknown_sessions =
+            truncated != NULL && (truncated->after_revision == 0 || is_long_ago(store, truncated->since_ms));
         open_with_usable_grants(apply, &exposure, &usable,
-                                is_truncated || has_old_revocations(store, &reporter, point) ||
+                                has_unknown_sessions || has_old_revocations(store, &reporter, point) ||
                                     may_miss_grants(store, point, usable.after_revision));
     }
 }

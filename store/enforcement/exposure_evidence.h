@@ -8,9 +8,9 @@
 lapse_result exposures_validate_report(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Opens and resolves exposures according to an enforcement point's report. */
 lapse_result exposures_apply_report(struct apply *apply) LAPSE_MUST_USE;
-/* Records that the registered instance `point` has confirmed `revision`, or has failed to confirm it within its
- * lease. */
-void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revision, bool is_confirmed);
+/* Records that the registered instance `point` has confirmed `revision` (RECEIPT_ENFORCED), or has failed to confirm it
+ * within its lease (RECEIPT_FAILED). */
+void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revision, const struct receipt *receipt);
 /* Returns true if the exposure is an EXPOSURE_ABSENT that lists no grants (`widened`), and the store may no longer have
  * every grant that its instance used. Only the grants that an exposure lists are protected from removal. */
 bool exposure_may_have_lost_grants(const struct store *store, const struct exposure *exposure);

@@ -317,12 +317,13 @@ bool exposure_matches(const struct selection *selection, const struct exposure *
         return false;
     if (is_session && (selection->selector.kind == SELECT_RESOURCE_LOCK || selects_caller(selection, session)))
         return true;
-    if (exposure->widened && exposure->until_ms != 0 && selection->started_ms > exposure->until_ms)
+    if (selection->revision < exposure->first_revision ||
+        (exposure->widened && exposure->until_ms != 0 && selection->started_ms > exposure->until_ms))
         return false;
     if (has_complete_window(selection->store, exposure))
         return selection_overlaps_window(selection, exposure->scope, window_of_exposure(selection->store, exposure));
     if (exposure->widened)
-        return selection->revision >= exposure->first_revision && matches_unknown_grant(selection, session);
+        return matches_unknown_grant(selection, session);
     struct exposed_grant exposed;
     for (struct slice rest = exposure->grants; exposed_grant_next(&rest, &exposed);) {
         const uint32_t slot = slot_find(selection->store, exposed.grant);

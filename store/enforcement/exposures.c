@@ -315,8 +315,7 @@ static const char *check_exposure(const struct store *store, const struct object
     char name[LIMIT_OBJECT_NAME];
     if (!exposure_read(object->value, &exposure) || exposure.kind < EXPOSURE_SESSION ||
         exposure.kind > EXPOSURE_CHECK_ONLY || exposure.id == 0 || exposure.id > store->revision ||
-        (exposure.after_revision != 0 &&
-         (store->level < LEVEL_SECOND || !exposure.widened || exposure.until_ms == 0)) ||
+        (exposure.after_revision != 0 && (store->level < LEVEL_SECOND || !exposure.widened)) ||
         !lapse_is_ok(principal_validate(exposure.principal, "principal", NULL)) || exposure.scope.len == 0 ||
         !lapse_is_ok(scope_validate(exposure.scope, NULL)) ||
         !lapse_is_ok(locations_validate(exposure.locations, exposure.scope, NULL)) ||

@@ -50,14 +50,20 @@ static void set_pins(struct store *store, const struct exposure *exposure, bool 
     }
 }
 
+/* The window of a registered instance has no end. */
+static int64_t window_end_ms(const struct exposure *exposure)
+{
+    return exposure->until_ms == 0 ? INT64_MAX : exposure->until_ms;
+}
+
 static bool is_before_window(uint64_t value, const void *arg)
 {
     const struct window_entry *entry = (const struct window_entry *)(uintptr_t)value, *key = arg;
     const int order = slice_compare(entry->pattern, key->pattern);
     if (order != 0)
         return order < 0;
-    return entry->exposure->until_ms != key->exposure->until_ms ? entry->exposure->until_ms < key->exposure->until_ms
-                                                                : entry->exposure->id < key->exposure->id;
+    const int64_t end_ms = window_end_ms(entry->exposure), key_end_ms = window_end_ms(key->exposure);
+    return end_ms != key_end_ms ? end_ms < key_end_ms : entry->exposure->id < key->exposure->id;
 }
 
 uint32_t exposure_index_window_from(const struct exposure_index *index, struct slice pattern, int64_t until_ms)

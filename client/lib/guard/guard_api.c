@@ -132,6 +132,7 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
                 error, LAPSE_RESOURCE_EXHAUSTED,
                 "too many sessions of this subject are open or not yet reported to the cluster; retry later");
         session->guard = guard;
+        session->is_leftover = adopts_denied;
         if (adopts_denied)
             guard_sessions_end_one(&guard->sessions, session,
                                    strcmp(decided.verdict, "LOCKED") == 0 ? "LOCKED" : "ENDED", &now);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "proto/model.h"
 
 /* Number of recent entries that are searched for a duplicate when a session is closed without a verified termination. A
@@ -11,7 +12,7 @@
 
 void guard_exposures_init(struct guard_exposures *exposures)
 {
-    *exposures = (struct guard_exposures){0};
+    *exposures = (struct guard_exposures){.after_revision = UINT64_MAX};
     TAILQ_INIT(&exposures->entries);
     buf_init(&exposures->open_grants, LIMIT_EXPOSURE_REPORT_BYTES);
     guard_exposures_reset(exposures);
@@ -31,13 +32,22 @@ void guard_exposures_free(struct guard_exposures *exposures)
     buf_free(&exposures->open_grants);
 }
 
+/* Discards the report in flight, so that the next report describes its new sessions again. */
+static void discard_in_flight(struct guard_exposures *exposures)
+{
+    if (exposures->in_flight.version != 0)
+        exposures->after_revision = min_u64(exposures->after_revision, exposures->in_flight.after_revision);
+    exposures->in_flight = (struct exposure_report){0};
+}
+
 /* The cluster assumes that a newly registered instance has version 1 of the set of unverified sessions, and that this
  * version is empty. */
 void guard_exposures_reset(struct guard_exposures *exposures)
 {
     exposures->version = TAILQ_EMPTY(&exposures->entries) && exposures->open_grants.len == 0 ? 1 : 2;
     exposures->committed = (struct exposure_report){.version = 1};
-    exposures->in_flight = (struct exposure_report){0};
+    discard_in_flight(exposures);
+    exposures->after_revision = TAILQ_EMPTY(&exposures->entries) ? UINT64_MAX : min_u64(exposures->after_revision, 1);
     exposures->wanted_revision = 0;
     /* The cluster's history after the reset may have lower revisions. A scan that is running now completes, but does
      * not count as evidence. */
@@ -67,7 +77,7 @@ static bool is_duplicate(const struct guard_exposures *exposures, const struct u
 }
 
 struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, struct unverified_entry *entry,
-                                             const struct unverified_session *session)
+                                             const struct unverified_session *session, uint64_t after_revision)
 {
     if (entry == NULL && session->abandoned && is_duplicate(exposures, session))
         return NULL;
@@ -75,6 +85,7 @@ struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, 
         entry = mem_calloc(1, sizeof *entry);
         buf_init(&entry->encoded, LIMIT_EXPOSURE_REPORT_BYTES);
         TAILQ_INSERT_TAIL(&exposures->entries, entry, in_set);
+        exposures->after_revision = min_u64(exposures->after_revision, after_revision);
     }
     struct wire_writer writer = wire_writer(&entry->encoded);
     buf_clear(&entry->encoded);
@@ -162,6 +173,10 @@ void guard_exposures_write(struct guard_exposures *exposures, uint64_t settled, 
         entry->is_in_flight = !report.truncated;
     }
     exposures->in_flight = report;
+    exposures->in_flight.after_revision = exposures->after_revision;
+    if (exposures->sends_after_revision && !TAILQ_EMPTY(&exposures->entries))
+        report.after_revision = min_u64(exposures->after_revision, max_u64(settled, 1));
+    exposures->after_revision = UINT64_MAX;
     report.sessions = buf_slice(&sessions);
     if (sessions.len + exposures->open_grants.len <= LIMIT_EXPOSURE_REPORT_BYTES)
         report.open_grants = buf_slice(&exposures->open_grants);
@@ -182,10 +197,11 @@ void guard_exposures_conclude(struct guard_exposures *exposures, bool is_committ
             }
         }
         exposures->version += has_shrunk && exposures->committed.truncated;
+        exposures->in_flight = (struct exposure_report){0};
     }
     /* A cluster at feature level 1 rejects the list, which must not prevent the rest of the report. */
-    if (!is_committed && exposures->in_flight.version != 0)
+    if (exposures->in_flight.version != 0)
         buf_clear(&exposures->open_grants);
-    exposures->in_flight = (struct exposure_report){0};
+    discard_in_flight(exposures);
     exposures->retry_us = is_committed ? 0 : retry_us;
 }

@@ -26,7 +26,11 @@ struct guard_exposures {
     /* The report that awaits its result, and the last committed report, both without `sessions`. A version of 0 means
      * that there is no such report. */
     struct exposure_report in_flight, committed;
-    int64_t retry_us; /* No report is sent before this time. */
+    /* ExposureReport.after_revision for the sessions that have joined the set, and that neither the report in flight
+     * nor a committed report describes; UINT64_MAX if there are none. */
+    uint64_t after_revision;
+    bool sends_after_revision; /* The cluster's feature level allows that field. */
+    int64_t retry_us;          /* No report is sent before this time. */
     /* An exposure may be waiting for a report that accounts for all sessions that had to be terminated up to this
      * revision. */
     uint64_t wanted_revision;
@@ -48,9 +52,10 @@ void guard_exposures_free(struct guard_exposures *exposures);
 void guard_exposures_reset(struct guard_exposures *exposures);
 
 /* Adds a session to the set, or replaces `entry` if that is not NULL. Copies the session. Returns the entry, or NULL
- * for an abandoned session, which the set owns from now on. */
+ * for an abandoned session, which the set owns from now on. `after_revision` is the value of
+ * ExposureReport.after_revision for this session. */
 struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, struct unverified_entry *entry,
-                                             const struct unverified_session *session);
+                                             const struct unverified_session *session, uint64_t after_revision);
 /* Removes and frees the entry of a session whose termination is verified. */
 void guard_exposures_remove(struct guard_exposures *exposures, struct unverified_entry *entry);
 /* Adds the grants of all remaining sessions to the next reports. `grants` is encoded, and is copied. */

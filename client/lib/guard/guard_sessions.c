@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "client/lib/guard/limits.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
@@ -163,6 +164,16 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
     queue_callback(sessions, session, SESSION_CALL_TERMINATE);
 }
 
+/* Returns ExposureReport.after_revision for a session that is not OPEN. The store cannot derive from a grant that a
+ * lock on another presenter covers the session. */
+static uint64_t find_after_revision(const struct lapse_guard_session *session)
+{
+    const struct grant_query *query = &session->query;
+    if (session->is_leftover || (query->spiffe_id.len > 0 && !slice_equal(query->spiffe_id, query->subject)))
+        return 0;
+    return max_u64(session->settled, 1);
+}
+
 /* Adds a session that is not OPEN to the set of unverified sessions, or updates its entry there. */
 static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session)
 {
@@ -199,7 +210,8 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
         .abandoned = session->is_abandoned,
     };
     memcpy(unverified.id.bytes, session->id, sizeof session->id);
-    session->unverified = guard_exposures_put(&sessions->exposures, session->unverified, &unverified);
+    session->unverified =
+        guard_exposures_put(&sessions->exposures, session->unverified, &unverified, find_after_revision(session));
     buf_free(&grants);
 }
 

@@ -110,6 +110,7 @@ struct lapse_guard_session {
     int64_t ending_ms; /* The cluster time of `ending_us`. */
     char *failure;     /* Why the termination is not verified; NULL if no reason is known. */
     bool is_abandoned;
+    bool is_leftover;                    /* The session was adopted although no grant allowed it. */
     struct unverified_entry *unverified; /* NULL if the session is not in the unverified set. */
     struct session_share *share;         /* NULL unless the session is recorded or deferred. */
     int64_t record_us;                   /* When a deferred session becomes recorded; 0 for other sessions. */

@@ -15,6 +15,7 @@
 
 #include "base/check.h"
 #include "client/lib/guard/guard_internal.h"
+#include "proto/command/levels.h"
 #include "proto/preview.h"
 
 #define SUBSCRIBE_PATH "/lapse.v1.Enforcement/Subscribe"
@@ -70,6 +71,7 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
     guard->registrations += !guard->state.complete;
     session_reports_requeue(&guard->sessions);
     guard_exposures_conclude(&guard->sessions.exposures, false, 0);
+    guard->sessions.exposures.sends_after_revision = registered->level >= LEVEL_SECOND;
     guard_uses_new_stream(guard);
     pthread_mutex_unlock(&guard->lock);
 }

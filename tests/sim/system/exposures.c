@@ -188,7 +188,8 @@ static bool ends_use_in_window(const struct command_run *command, const struct e
         return true;
     for (uint32_t i = 0; i < world.n_grants; i++) {
         const struct known_grant *grant = world.grants[i];
-        if (grant->original->activated_ms != 0 && grant->original->activated_ms <= exposure->until_ms &&
+        if (grant->original->activated_ms != 0 &&
+            (exposure->until_ms == 0 || grant->original->activated_ms <= exposure->until_ms) &&
             (grant->ended_revision == 0 || grant->ended_revision > exposure->after_revision) &&
             scope_overlaps(exposure->scope, slice_str(grant->resource)) && may_end_use(command, grant))
             return true;

@@ -234,6 +234,7 @@ static void send_registered(struct fake_edge *edge, struct grpc_call *call, uint
     wire_put_uint(&writer, 3, lease_ms);
     wire_put_bytes(&writer, 7, slice_of(edge->epoch_start, edge->epoch_start_len));
     wire_put_bytes(&writer, 8, slice_of(edge->recovery_key, sizeof edge->recovery_key));
+    wire_put_uint(&writer, 9, edge->level);
     wire_end(&writer, mark);
     send_buf(call, &bytes);
 }
@@ -511,6 +512,7 @@ static void on_exposures(struct fake_edge *edge, struct grpc_call *call, struct 
                                             report.revision,
                                             report.scan_revision,
                                             messages->enforced,
+                                            .after_revision = report.after_revision,
                                             .n_open_grants = report.n_open_grants,
                                             .truncated = report.truncated};
     for (; unverified_session_next(&report.sessions, &session); messages->report.n_sessions++) {

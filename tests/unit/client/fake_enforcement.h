@@ -52,6 +52,7 @@ struct fake_registration {
 struct fake_report {
     uint64_t version, revision, scan_revision;
     uint64_t enforced; /* The revision that the guard had confirmed when the report arrived. */
+    uint64_t after_revision;
     uint32_t n_sessions, n_open_grants;
     bool truncated;
     char grant[27], resource[257], description[257], reason[257];
@@ -103,6 +104,7 @@ struct fake_edge {
     uint32_t reconnect_window_ms;    /* Sent in each pong: the period over which points spread their reconnects. */
     uint64_t pong_mark;              /* Revision that the next pong reports as the stream's position. */
     uint32_t lease_ms;               /* Lease granted at registration; 0 grants the requested lease. */
+    uint32_t level;                  /* The feature level that is sent at registration. */
     bool mute;                       /* Sends no pongs. */
     bool no_time;                    /* Pongs carry no cluster time. */
     bool holds_registrations;        /* Receives registrations without responding. */

@@ -2,6 +2,7 @@
  * scan for leftover sessions counts as evidence. The rules E1 to E9 are in docs/design/exposures.md. */
 #include "base/clock.h"
 #include "client/lib/guard/limits.h"
+#include "proto/command/levels.h"
 #include "tests/unit/client/guard_fixture.h"
 
 static const struct lapse_guard_session_result failed = {.failure = "kill: not permitted"};
@@ -29,6 +30,7 @@ static void begin_point(struct fixture *f, uint32_t terminate_timeout_ms)
     f->options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
     f->options.lease_ms = f->edge->ttl_ms = 60000;
     f->options.terminate_timeout_ms = terminate_timeout_ms;
+    f->edge->level = LEVEL_SECOND;
     open_guard(f);
     ready(f);
     WAIT_FOR(f->edge, f->edge->messages.n_reports == 1);
@@ -493,6 +495,82 @@ Test(guard_exposures, G5_work_that_a_scan_adopts_is_reported_with_the_scan)
     WAIT_FOR(f.edge, f.edge->messages.report.scan_revision != 0);
     expect_str_eq(f.edge->messages.report.grant, fake_edge_id(9));
     end(&f);
+}
+
+/* Waits for a report with `n` sessions, and returns its `after_revision`. The node must be holding its results. */
+static uint64_t wait_for_window(struct fixture *f, uint32_t n)
+{
+    WAIT_FOR(f->edge, f->edge->messages.report.n_sessions == n);
+    return wait_until_synchronized(f).report.after_revision;
+}
+
+Test(guard_exposures, G5_a_report_bounds_the_grants_of_all_sessions_that_no_committed_report_has_included)
+{
+    struct fixture f;
+    begin_point(&f, 60000);
+    add_grant(&f);
+    struct lapse_guard_session *first = start_session(&f), *second = enter_table(&f, 1), *third = enter_table(&f, 2);
+    WAIT_FOR(f.edge, f.edge->messages.n_began == 3);
+    SET(f.edge, holds_reports, true);
+    const uint64_t older = revoke_grant(&f, 1);
+    lapse_guard_session_failed(first, "first");
+    const uint64_t bound = wait_for_window(&f, 1);
+    expect(bound > 1 && bound < older);
+    const uint64_t newer = revoke_grant(&f, 2);
+    lapse_guard_session_failed(second, "second");
+    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_UNAVAILABLE);
+    expect_eq(wait_for_window(&f, 2), bound, "the first report has failed");
+    lapse_guard_session_failed(third, "third");
+    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
+    const uint64_t later = wait_for_window(&f, 3);
+    expect(later >= older && later < newer);
+    end(&f);
+}
+
+Test(guard_exposures, G5_a_new_instance_reports_no_revision_of_an_earlier_one_and_none_at_feature_level_1)
+{
+    struct fixture f;
+    begin_point(&f, 60000);
+    struct lapse_guard_session *session = start_session(&f);
+    const uint64_t revision = revoke_grant(&f, 1);
+    lapse_guard_session_failed(session, "timeout");
+    wait_confirmed(&f, revision);
+    SET(f.edge, holds_reports, true);
+    uint32_t n_reports = wait_until_synchronized(&f).n_reports;
+    end_instance(&f);
+    WAIT_FOR(f.edge, f.edge->messages.n_reports > n_reports);
+    expect_eq(wait_for_window(&f, 1), 1);
+    SET(f.edge, level, LEVEL_FIRST);
+    n_reports = wait_until_synchronized(&f).n_reports;
+    fake_edge_cut(f.node);
+    WAIT_FOR(f.edge, f.edge->messages.n_reports > n_reports);
+    expect_eq(wait_for_window(&f, 1), 0);
+    end(&f);
+}
+
+Test(guard_exposures, G5_a_report_does_not_bound_the_grants_of_a_leftover_or_of_another_presenter)
+{
+    for (int is_leftover = 0; is_leftover < 2; is_leftover++) {
+        struct fixture f;
+        struct lapse_guard_decision decision;
+        struct lapse_guard_session *session;
+        begin_point(&f, 60000);
+        const struct lapse_guard_session_options options = {
+            .query = {.subject = "user:dev1@example.com",
+                      .resource = "db/prod/orders",
+                      .action = "read",
+                      .spiffe_id = is_leftover ? NULL : "spiffe://example.org/client"},
+            .grant = fake_edge_id(is_leftover ? 9 : 1),
+            .data = &f.seen,
+            .adopts = true};
+        SET(f.edge, holds_reports, true);
+        expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, NULL)));
+        expect_eq(decision.permit, !is_leftover);
+        (void)revoke_grant(&f, 1);
+        lapse_guard_session_failed(session, "timeout");
+        expect_eq(wait_for_window(&f, 1), 0);
+        end(&f);
+    }
 }
 
 Test(guard_exposures, G5_a_scan_that_started_under_an_earlier_instance_is_no_evidence)

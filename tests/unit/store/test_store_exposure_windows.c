@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "proto/command/levels.h"
+#include "proto/command/receipts.h"
 #include "proto/grant/lock.h"
 #include "proto/model.h"
 #include "store/enforcement/limits.h"
@@ -157,6 +158,131 @@ static const char *format_name(const char *prefix, uint64_t number, char name[64
 {
     (void)snprintf(name, 64, "%s%d", prefix, (int)number);
     return name;
+}
+
+/* --- Registered instances --- */
+
+#define EARLY "spiffe://a/early"
+#define UNRELATED "spiffe://a/unrelated"
+
+/* Registers an instance of the process 1. */
+static void add_instance(struct store *store, uint64_t instance)
+{
+    struct command command = fixture_register("pod", instance, "db/*");
+    command.register_point.ends = TERMINATION_WHILE_RUNNING;
+    command.register_point.feature_level = LEVEL_SECOND;
+    command.register_point.process = fixture_random_id(1);
+    must_apply(store, command);
+}
+
+/* Returns a store with instance 1. EARLY's grant has expired at the revision `*confirmed`, and AGENT's grant
+ * afterwards. HELPER's grant is active. */
+static struct store *store_with_expired_grants(uint64_t *confirmed)
+{
+    struct store *store = new_store();
+    add_instance(store, 1);
+    activate(store, 1, EARLY, "db/orders", MINUTE_MS);
+    activate(store, 2, AGENT, "db/orders", 2 * MINUTE_MS);
+    activate(store, 3, HELPER, "db/orders", DAY_MS);
+    activate(store, 4, UNRELATED, "web/shop", DAY_MS);
+    advance_by(store, MINUTE_MS);
+    *confirmed = store_revision(store);
+    advance_by(store, MINUTE_MS);
+    return store;
+}
+
+/* Offboards the person. Instance 1 has confirmed only the revision `confirmed`, and misses its deadline. */
+static bool is_enforced_unconfirmed(struct store *store, const char *person, uint64_t confirmed)
+{
+    const uint64_t id = must_apply(store, offboard_command(person));
+    const struct receipt receipt = {id, fixture_random_id(1), RECEIPT_FAILED, T0, .confirmed_revision = confirmed};
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_COMMAND_BYTES);
+    expect(lapse_is_ok(receipts_add(&bytes, &receipt)));
+    advance_by(store, 0);
+    must_apply(store, (struct command){.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)});
+    buf_free(&bytes);
+    expect(points_barrier(store, id).done);
+    return points_barrier(store, id).outcome == OUTCOME_ENFORCED;
+}
+
+static void report_truncated(struct store *store, uint64_t instance, uint64_t version, uint64_t after_revision)
+{
+    const struct exposure_report report = {
+        .version = version, .revision = store_revision(store), .truncated = true, .after_revision = after_revision};
+    must_apply(store, fixture_report(instance, report, NULL, 0));
+}
+
+Test(store_exposure_windows, E3_a_missed_confirmation_concerns_only_the_grants_since_the_last_confirmation)
+{
+    uint64_t confirmed;
+    struct store *store = store_with_expired_grants(&confirmed);
+    expect(is_enforced_unconfirmed(store, UNRELATED, confirmed));
+    expect(is_enforced_unconfirmed(store, EARLY, confirmed));
+    expect_not(is_enforced_unconfirmed(store, HELPER, confirmed));
+    activate(store, 5, HELPER2, "db/orders", MINUTE_MS);
+    outlast_retention(store, MINUTE_MS);
+    expect(fixture_state(store, 2) == 0 && fixture_state(store, 5) == 0);
+    store = tasks_restored(store);
+    expect_not(is_enforced_unconfirmed(store, AGENT, 0));
+    expect_not(is_enforced_unconfirmed(store, HELPER2, 0));
+    expect_eq(list_for(store, UNRELATED).n, 0);
+    points_finish(store);
+}
+
+Test(store_exposure_windows, E6_the_window_of_a_truncated_report_only_grows)
+{
+    uint64_t confirmed;
+    struct store *store = store_with_expired_grants(&confirmed);
+    report_truncated(store, 1, 2, confirmed);
+    report_truncated(store, 1, 3, store_revision(store));
+    expect(is_enforced(store, offboard_command(UNRELATED)));
+    expect(list_for(store, EARLY).n == 0 && list_for(store, AGENT).n == 1 && list_for(store, HELPER).n == 1);
+    report_truncated(store, 1, 4, confirmed - 1);
+    expect(list_for(store, EARLY).n == 1 && list_for(store, UNRELATED).n == 0);
+    report_truncated(store, 1, 5, 0);
+    report_truncated(store, 1, 6, confirmed);
+    expect_eq(list_for(store, UNRELATED).n, 1);
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    expect(list_for(store, UNRELATED).last.grants_dropped);
+    points_finish(store);
+}
+
+Test(store_exposure_windows, E6_the_window_of_a_truncated_report_passes_to_the_next_instance)
+{
+    for (int is_widened = 0; is_widened < 2; is_widened++) {
+        uint64_t confirmed;
+        struct store *store = store_with_expired_grants(&confirmed);
+        if (is_widened)
+            add_fillers(store, "db/orders", DAY_MS);
+        report_truncated(store, 1, 2, confirmed);
+        struct command end = points_end(1, POINT_END_LEASE_EXPIRED);
+        end.deregister_point.confirmed_revision = store_revision(store);
+        must_apply(store, end);
+        expect_eq(list_for(store, AGENT).last.kind, EXPOSURE_ABSENT);
+        expect(list_for(store, EARLY).n == 0 && list_for(store, UNRELATED).n == 0);
+        add_instance(store, 2);
+        report_truncated(store, 2, 2, 1);
+        outlast_retention(store, 0);
+        store = tasks_restored(store);
+        expect(list_for(store, AGENT).n == 1 && list_for(store, AGENT).last.kind == EXPOSURE_TRUNCATED);
+        expect(list_for(store, EARLY).n == 0 && list_for(store, UNRELATED).n == 0);
+        must_apply(store, points_end(2, POINT_END_LEASE_EXPIRED));
+        expect(list_for(store, AGENT).last.grants_dropped, "a list or a scan would miss the removed grant");
+        points_finish(store);
+    }
+}
+
+Test(store_exposure_windows, E6_sessions_of_an_earlier_instance_have_no_window_without_its_exposure)
+{
+    uint64_t confirmed;
+    struct store *store = store_with_expired_grants(&confirmed);
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    must_apply(store, fixture_attest(list_for(store, AGENT).last.id, (struct exposure_selector){.grant = {{0}}}));
+    add_instance(store, 2);
+    report_truncated(store, 2, 2, 1);
+    expect_eq(list_for(store, AGENT).n, 1);
+    points_finish(store);
 }
 
 /* --- A large scope --- */

@@ -725,6 +725,18 @@ Test(store_exposures, E6_a_complete_report_resolves_any_number_of_own_sessions_a
     points_finish(store);
 }
 
+Test(store_exposures, E6_a_complete_report_lists_its_sessions_once_it_has_freed_the_capacity)
+{
+    struct store *store = store_with_two_points();
+    uint64_t version = 2;
+    for (uint64_t first = 1; first < LIMIT_EXPOSURES_PER_INSTANCE; first += 100)
+        report_hundred(store, 1, version++, first, true);
+    report_hundred(store, 1, version, 100000, false);
+    expect_eq(store_exposures_open(store), 100);
+    expect_eq(list_exposures(store, EVERYTHING).last.kind, EXPOSURE_SESSION);
+    points_finish(store);
+}
+
 Test(store_exposures, E6_sessions_beyond_the_principal_s_limit_stay_exposed_until_their_instance_verifies_them)
 {
     const struct exposure_selector second = {.point = S("edge-2")};

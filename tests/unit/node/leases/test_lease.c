@@ -5,6 +5,8 @@
 #include "base/check.h"
 #include "node/leases/lease_leader_internal.h"
 #include "node/limits.h"
+#include "proto/command/levels.h"
+#include "store/exposures.h"
 #include "store/limits.h"
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
@@ -555,6 +557,33 @@ Test(lease, unterminated_sessions_fail_after_one_lease_and_the_point_stays)
     expect(waited >= LEASE_MS - 50 && waited <= LEASE_MS_MAX, "%lld", (long long)waited);
     expect_eq(world_barrier(world, barrier).failed, 1);
     expect(!point->over && point->renewed_until_us > world->now_us);
+    finish_scenario(world);
+}
+
+static bool note_window(void *after_revision, const struct exposure *exposure, struct slice cursor)
+{
+    (void)cursor;
+    *(uint64_t *)after_revision = exposure->after_revision;
+    return true;
+}
+
+Test(lease, a_failed_receipt_has_the_last_confirmed_revision_from_feature_level_2)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    world_commit(world, &(struct command){.type = COMMAND_SET_FEATURE_LEVEL,
+                                          .principal = slice_str("user:ops"),
+                                          .set_feature_level.feature_level = LEVEL_SECOND});
+    world_run(world, 2);
+    struct world_point *point = world_point(world, 1);
+    expect_geq(world_wait(world, world_revoke(world), 1000), 0);
+    point->busy = true;
+    const uint64_t barrier = world_revoke(world);
+    uint64_t after_revision = 0;
+    expect_geq(world_wait(world, barrier, 10000), 0);
+    world_run(world, 2);
+    expect_eq(world_barrier(world, barrier).outcome, OUTCOME_FAILED);
+    store_barrier_exposures(world_leader(world)->store, barrier, note_window, &after_revision);
+    expect_eq(after_revision, point->enforced);
     finish_scenario(world);
 }
 
