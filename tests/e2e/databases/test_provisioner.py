@@ -963,6 +963,27 @@ role.write = orders_write
         self.server.sql("ROLLBACK PREPARED 'order 4711'", "orders")
         wait_enforced(self.cluster, grant)
 
+    def test_many_removals_share_their_checks_and_only_the_account_with_remaining_access_is_reported(self):
+        accounts = [f"batch{i}" for i in range(100)]
+        self.server.sql("".join(f"CREATE ROLE {account} LOGIN;" for account in accounts))
+        self.addCleanup(self.server.sql, f"DROP ROLE {', '.join(accounts)}, batch_deputy")
+        self.provisioner.stop()
+        self.server.sql("ALTER ROLE lapse_provisioner SET log_statement = 'all'")
+        self.addCleanup(self.server.sql, "ALTER ROLE lapse_provisioner RESET log_statement")
+        self.server.sql(
+            "CREATE ROLE batch_deputy; GRANT orders_read TO batch_deputy; GRANT batch_deputy TO batch90; "
+            f"SET ROLE lapse_provisioner; GRANT orders_read TO {', '.join(accounts)}"
+        )
+        self.provisioner.start()
+        eventually("the other removals are verified", lambda: self.provisioner.log().count("access ended") >= 99)
+        eventually("batch90 is reported", lambda: "SESSION" in exposures(self.cluster, self.resource), pause_s=0.2)
+        self.assertEqual(re.findall(r"SESSION .*user:(\w+)", exposures(self.cluster, self.resource)), ["batch90"])
+        # The accounts in the batch of batch90 are checked individually, and there are two batches.
+        checked_alone = set(re.findall(r"\$1 = '\{(batch\d+),orders_read\}'", self.server.log()))
+        self.assertIn(len(checked_alone), range(1, 65))
+        self.server.sql("REVOKE batch_deputy FROM batch90")
+        eventually("the exposure is resolved", lambda: "SESSION" not in exposures(self.cluster, self.resource))
+
     @starts_own_provisioner
     def test_access_that_persists_without_a_connection_is_reported(self):
         """The database user dev1 owns a schema, so objects that it creates can outlast its connection."""

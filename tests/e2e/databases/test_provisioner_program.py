@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Tests `lapse provisioner` with an external program that manages the access."""
 
+import json
 import pathlib
 import signal
 import sys
@@ -12,7 +13,17 @@ sys.path[:0] = [str(E2E), str(E2E / "servers")]
 from harness import LONG_LEASES, Cluster, assert_conventional, eventually, free_ports, principal
 from provisioner import Provisioner
 from proxies import fetch
-from test_provisioner import ABSENT, CONFLICT, ENFORCED, exposures, outcome, wait_enforced
+from test_provisioner import (
+    ABSENT,
+    CONFLICT,
+    ENFORCED,
+    FAILED,
+    exceed_exposure_grants,
+    exposures,
+    outcome,
+    wait_enforced,
+    wait_scanned,
+)
 
 PROGRAM = """#!/usr/bin/python3
 import os, pathlib, sys
@@ -146,31 +157,76 @@ class ScanByAProgram(unittest.TestCase):
         wait_enforced(self.cluster, grant)
         self.assertEqual(list(self.sessions.iterdir()), [])
 
-    def test_G5_a_scan_does_not_resolve_an_exposure_whose_grants_may_have_been_dropped(self):
-        """A truncated exposure report omits sessions, and the cluster may already have deleted the grants of those
-        sessions."""
+    def list_kinds(self, subject):
+        """Returns the kinds of the exposures that concern the subject."""
+        listed = self.cluster.lapse("operator", "exposures", "--subject", subject, "--output", "json").stdout
+        return {json.loads(line)["kind"].removeprefix("EXPOSURE_") for line in listed.splitlines()}
+
+    def add_members(self):
+        """Gives the role to more members than one exposure report can list, and makes each removal fail."""
         grants = [self.cluster.request_active(subject=f"user:member{i}", actions=["read"]) for i in range(50)]
         eventually("every subject has a session", lambda: len(list(self.sessions.iterdir())) == len(grants))
         (self.cluster.dir / "broken").touch()
-        self.cluster.lapse(
-            "operator", "lock", "resource", self.resource, "--reason", "incident", "--until", "committed", "--yes"
-        )
+        return grants
+
+    def revoke_all(self, grants):
+        for grant in grants:
+            self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over")
+
+    def wait_truncated(self):
         eventually(
             "the report is truncated", lambda: "TRUNCATED" in exposures(self.cluster, self.resource), pause_s=0.2
         )
+
+    def test_G5_a_truncated_report_concerns_only_the_users_with_a_grant_and_needs_no_attestation(self):
+        grants = self.add_members()
+        self.revoke_all(grants)
+        self.wait_truncated()
+        self.assertIn("TRUNCATED", self.list_kinds("user:member49"))
+        self.cluster.lapse("operator", "offboard", principal("dev2"), "--reason", "left")
+        self.provisioner.stop()
+        eventually("the instance has ended", lambda: "ABSENT" in self.list_kinds("user:member49"))
+        self.assertEqual(self.list_kinds(principal("dev2")), set())
+        (self.cluster.dir / "broken").unlink()
+        self.provisioner.start()
+        wait_enforced(self.cluster, grants[-1])
+        self.assertEqual(list(self.sessions.iterdir()), [])
+
+    def test_G5_a_failed_scan_names_each_grant_in_a_window_and_no_other_user(self):
+        exceed_exposure_grants(self.cluster, self.resource)
+        grants = [self.cluster.request_active(actions=["read"]) for _ in range(2)]
+        eventually("dev1 has a session", (self.sessions / "dev1").exists)
+        self.provisioner.stop()
+        self.revoke_all(grants)
+        (self.cluster.dir / "broken").touch()
+        self.provisioner.start()
+        wait_scanned(self.cluster, self.resource)
+        self.assertEqual([outcome(self.cluster, grant) for grant in grants], [FAILED, FAILED])
+        self.assertEqual((self.list_kinds(principal("dev1")), self.list_kinds(principal("dev2"))), ({"SESSION"}, set()))
+        (self.cluster.dir / "broken").unlink()
+        for grant in grants:
+            wait_enforced(self.cluster, grant)
+        self.assertEqual(list(self.sessions.iterdir()), [])
+
+    def test_G5_a_scan_does_not_resolve_an_exposure_whose_grants_may_have_been_dropped(self):
+        """A truncated exposure report omits adopted sessions, and the cluster may already have deleted the grants of
+        those sessions."""
+        grants = self.add_members()
+        self.provisioner.stop()
+        self.revoke_all(grants)
+        eventually("the instance has ended", lambda: "ABSENT" in exposures(self.cluster, self.resource))
+        self.cluster.lapse("operator", "exposures", "resolve", "--point", "directory", "--reason", "a mistake")
+        self.provisioner.start()
+        self.wait_truncated()
+        self.assertEqual(self.list_kinds(principal("dev2")) - {"SESSION"}, {"TRUNCATED"})
         self.provisioner.stop()
         (self.cluster.dir / "broken").unlink()
         self.provisioner.start()
         eventually("the scan has stopped", lambda: "cannot complete the scan" in self.provisioner.log())
         eventually("the sessions are terminated", lambda: not list(self.sessions.iterdir()))
         self.assertEqual(self.provisioner.stop(), 0)
-        self.assertEqual(
-            (
-                self.provisioner.log().count("left by earlier processes"),
-                "ABSENT" in exposures(self.cluster, self.resource),
-            ),
-            (1, True),
-        )
+        self.assertNotIn("left by earlier processes", self.provisioner.log().partition("cannot complete the scan")[2])
+        self.assertIn("ABSENT", self.list_kinds(principal("dev2")))
 
 
 class ByAProgram(unittest.TestCase):

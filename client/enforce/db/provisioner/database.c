@@ -382,8 +382,7 @@ static void schedule_removal(struct database *database, const struct server_acce
     log_access(LOG_WARN, "revoking a database role that no active grant allows", access, "");
 }
 
-/* Begins the guard session under `grant`. If that grant still allows the access, the session is closed again, unless
- * the access is in the phase UNLISTED. */
+/* Begins the guard session under `grant`. The session is an exposure only once that grant no longer allows it. */
 static void adopt_under(struct access *access, const char *subject, const char *grant)
 {
     const struct provisioner_database *config = access->database->config;
@@ -401,34 +400,56 @@ static void adopt_under(struct access *access, const char *subject, const char *
         .pinned = true,
         .unrecorded = true,
         .adopts = true};
-    if (!origin_describe(&access->at, access->phase == UNLISTED, description) ||
+    if (origin_describe(&access->at, access->phase == UNLISTED, description) &&
         !lapse_is_ok(
             lapse_guard_session_begin(access->database->options.guard, &options, &decision, &access->session, &error)))
+        log_access(LOG_WARN, "cannot report a database role that is still usable; retrying", access, error.message);
+}
+
+struct adoption {
+    struct access *access;
+    char subject[LIMIT_SUBJECT + 1], grant[GRANT_ID_TEXT_SIZE];
+};
+
+/* A guard session has one grant, so each further grant gets its own access. The scan waits for that access, too. */
+static void on_exposed_grant(void *arg, const char *grant)
+{
+    struct adoption *adoption = arg;
+    struct database *database = adoption->access->database;
+    struct server_access at = adoption->access->at;
+    struct access *other;
+    if (adoption->grant[0] == '\0')
+        (void)snprintf(adoption->grant, sizeof adoption->grant, "%s", grant);
+    if (strcmp(adoption->grant, grant) == 0)
         return;
-    if (decision.permit && access->phase != UNLISTED)
-        access_release(access, NULL);
+    TAILQ_FOREACH (other, &database->accesses, entry)
+        if (is_terminating(other) && other->at.is_ours && server_access_is_same(&other->at, &at) &&
+            strcmp(other->at.grant, grant) == 0)
+            return;
+    memcpy(at.subject, adoption->subject, sizeof at.subject);
+    (void)snprintf(at.grant, sizeof at.grant, "%s", grant);
+    other = add_access(database, &at, LATE);
+    other->added_us = adoption->access->added_us;
+    other->reason = adoption->access->reason;
 }
 
 void access_adopt(struct access *access)
 {
     struct database *database = access->database;
     struct lapse_guard_status status;
-    char subject[LIMIT_SUBJECT + 1], grant[GRANT_ID_TEXT_SIZE];
-    bool has_absence;
+    struct adoption adoption = {.access = access};
     lapse_guard_get_status(database->options.guard, &status);
     if (status.state != LAPSE_GUARD_DECIDING)
         return;
-    memcpy(subject, access->at.subject, sizeof subject);
-    memcpy(grant, access->at.grant, sizeof grant);
+    memcpy(adoption.subject, access->at.subject, sizeof adoption.subject);
+    memcpy(adoption.grant, access->at.grant, sizeof adoption.grant);
     /* An access without a subject is known only from the server's listing. */
-    if (subject[0] == '\0' &&
-        !(provisioner_subject_of(database->config, access->at.account, subject) &&
-          origin_find_exposed_grant(&database->origin, database->config, subject, grant, &has_absence)))
+    if (adoption.subject[0] == '\0' &&
+        !(provisioner_subject_of(database->config, access->at.account, adoption.subject) &&
+          origin_list_exposed_grants(&database->origin, database->config, adoption.subject, &access->at,
+                                     on_exposed_grant, &adoption)))
         return;
-    if (grant[0] != '\0')
-        adopt_under(access, subject, grant);
-    if (access->session == NULL)
-        adopt_under(access, subject, ORIGIN_UNKNOWN_GRANT);
+    adopt_under(access, adoption.subject, adoption.grant[0] != '\0' ? adoption.grant : ORIGIN_UNKNOWN_GRANT);
 }
 
 static bool is_scan_pending(struct database *database)
@@ -453,12 +474,11 @@ bool access_is_left_to_scan(struct access *access)
 {
     struct database *database = access->database;
     struct lapse_guard_status status;
-    char subject[LIMIT_SUBJECT + 1], grant[GRANT_ID_TEXT_SIZE];
-    bool has_absence;
+    char subject[LIMIT_SUBJECT + 1];
     lapse_guard_get_status(database->options.guard, &status);
     return status.state == LAPSE_GUARD_DECIDING && is_scan_pending(database) && has_too_many_to_report(database) &&
            provisioner_subject_of(database->config, access->at.account, subject) &&
-           origin_find_exposed_grant(&database->origin, database->config, subject, grant, &has_absence) && has_absence;
+           origin_has_absence(&database->origin, database->config, subject);
 }
 
 /* Keeps a role that was given outside Lapse, because an application may need it. */

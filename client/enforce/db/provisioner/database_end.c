@@ -255,6 +255,43 @@ static lapse_result find_remnants(struct access *access, char found[REMAINING_AC
     return result;
 }
 
+/* Returns true if the access had no connection left before the servers were last identified, and no batch has included
+ * it since. */
+static bool needs_batch(const struct access *access)
+{
+    return (access->phase == ENDING || access->phase == LATE) && access->clean_us != 0 &&
+           access->clean_us < access->database->servers.checked_us && access->batch_us <= access->clean_us;
+}
+
+/* Searches for the remnants of this access and of the following ones at once. If there are any, each access of the
+ * batch needs its own search. */
+static lapse_result search_batch(struct access *first)
+{
+    const struct servers *servers = &first->database->servers;
+    const int64_t now_us = clock_boot_us();
+    struct access *batch[SERVER_ENDS_MAX];
+    const struct server_access *roles[SERVER_ENDS_MAX];
+    uint32_t n = 0;
+    for (struct access *access = first; access != NULL && n < SERVER_ENDS_MAX; access = TAILQ_NEXT(access, entry))
+        if (needs_batch(access)) {
+            roles[n] = &access->at;
+            batch[n++] = access;
+        }
+    bool are_gone = n > 1;
+    for (uint32_t i = 0; i < servers->n && are_gone; i++) {
+        if (!servers_is_writable(servers, i))
+            continue;
+        const lapse_result result = servers->kind->are_gone(servers->all[i].server, roles, n, &are_gone, &first->error);
+        if (!lapse_is_ok(result))
+            return result;
+    }
+    for (uint32_t i = 0; i < n; i++) {
+        batch[i]->batch_us = now_us;
+        batch[i]->is_batch_gone = are_gone;
+    }
+    return lapse_ok();
+}
+
 bool access_find_remaining(struct access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE])
 {
     struct servers *servers = &access->database->servers;
@@ -265,7 +302,9 @@ bool access_find_remaining(struct access *access, int64_t since_us, char found[R
         servers_append(found, servers->unmanaged);
     if (servers->remaining[0] != '\0')
         servers_append(found, servers->remaining);
-    return lapse_is_ok(find_remnants(access, found));
+    if (servers->kind->are_gone != NULL && needs_batch(access) && !lapse_is_ok(search_batch(access)))
+        return false;
+    return (access->is_batch_gone && access->batch_us > since_us) || lapse_is_ok(find_remnants(access, found));
 }
 
 static void report_failure(struct access *access, const char *reason)

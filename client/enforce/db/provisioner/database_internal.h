@@ -43,6 +43,9 @@ struct access {
     uint32_t n_connections; /* Open connections that must be terminated. */
     uint32_t n_unknown;     /* Number of those open connections that may belong to another account. */
     int64_t clean_us; /* The time since which the account has had no connection to terminate; 0 while it has one. */
+    /* When a search for the remnants of a batch that included this access began, and whether it found none. */
+    int64_t batch_us;
+    bool is_batch_gone;
     struct lapse_error error; /* Why the termination is not complete. */
     bool is_given;            /* The role and its current deadline have been sent to the server. */
     bool is_followed;         /* The provisioner has already searched for another grant that allows the same access. */
@@ -95,8 +98,9 @@ void access_begin_if_allowed(struct database *database, const char *subject, con
  * adoptions until the next origin_close share one query of the cluster. */
 void access_adopt(struct access *access);
 /* Returns true if an access without a session should not be adopted yet. The guard would truncate a report of very many
- * sessions, and a TRUNCATED exposure matches every command in the point's scope. The ABSENT exposure of the earlier
- * process is more precise. It stays open, because the scan cannot complete while such an access has no session. */
+ * sessions, and the TRUNCATED exposure of adopted sessions matches every command in the point's scope. The ABSENT
+ * exposure of the earlier process is more precise. It stays open, because the scan cannot complete while such an access
+ * has no session. */
 bool access_is_left_to_scan(struct access *access);
 /* Returns true if work that began at `since_us` has used its time slice, and a notice from the guard or a request to
  * stop is waiting. With `to_grants`, any notification counts, such as a new grant. The next round follows at once. */

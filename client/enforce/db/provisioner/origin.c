@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "client/enforce/common/point.h"
 #include "client/rpc.h"
 
@@ -140,6 +141,24 @@ static lapse_result list_exposures(struct origin *origin, const struct provision
     return result;
 }
 
+/* The grants of a widened exposure (docs/design/exposures.md#windows). */
+struct window {
+    uint64_t after_revision; /* 0 if the exposure may concern any grant. */
+    int64_t until_ms;
+};
+
+static struct window window_of(const struct lapse_exposure *exposure)
+{
+    return (struct window){exposure->grants_dropped ? 0 : exposure->after_revision,
+                           exposure->until_ms == 0 ? INT64_MAX : exposure->until_ms};
+}
+
+static bool is_in_window(const struct lapse_grant *grant, struct window window)
+{
+    return (grant->access_started_ms != 0 ? grant->access_started_ms : grant->activated_ms) <= window.until_ms &&
+           (grant->ended_revision == 0 || grant->ended_revision > window.after_revision);
+}
+
 struct unverified_search {
     const struct origin *origin;
     const struct provisioner_database *database;
@@ -147,7 +166,7 @@ struct unverified_search {
     void *arg;
     lapse_result result;
     struct lapse_error *error;
-    bool is_widened; /* An exposure does not list its grants, so the earlier process may have used any grant. */
+    struct window window; /* Includes the windows of all widened exposures. `until_ms` is 0 if there are none. */
 };
 
 /* Visits the roles that an earlier provisioner process may have given for this grant. `id` is "" if the exposure does
@@ -168,9 +187,11 @@ static void visit_roles_of(const struct unverified_search *search, const struct 
     }
 }
 
-static bool visit_any_grant(void *arg, const struct lapse_grant *grant)
+static bool visit_if_in_window(void *arg, const struct lapse_grant *grant)
 {
-    visit_roles_of(arg, grant, "");
+    const struct unverified_search *search = arg;
+    if (search->window.after_revision == 0 || is_in_window(grant, search->window))
+        visit_roles_of(search, grant, search->window.after_revision == 0 ? "" : grant->id);
     return true;
 }
 
@@ -208,7 +229,10 @@ static void visit_unverified(void *arg, const struct lapse_exposure *exposure)
         visit_session(search, exposure);
     if (exposure->kind != LAPSE_EXPOSURE_ABSENT)
         return;
-    search->is_widened |= exposure->widened;
+    if (exposure->widened) {
+        search->window.after_revision = min_u64(search->window.after_revision, window_of(exposure).after_revision);
+        search->window.until_ms = max_i64(search->window.until_ms, window_of(exposure).until_ms);
+    }
     for (size_t i = 0; i < exposure->n_grants && lapse_is_ok(search->result); i++)
         visit_listed_grant(search, exposure->grants[i].grant_id);
 }
@@ -216,13 +240,14 @@ static void visit_unverified(void *arg, const struct lapse_exposure *exposure)
 lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
                                     server_access_cb each, void *arg, struct lapse_error *error)
 {
-    struct unverified_search search = {origin, database, each, arg, lapse_ok(), error, false};
+    struct unverified_search search = {origin, database, each, arg, lapse_ok(), error, {UINT64_MAX, 0}};
     lapse_result result = list_exposures(origin, database, visit_unverified, &search, error);
     if (lapse_is_ok(result))
         result = search.result;
     /* A filter by resource would omit the grants for subtrees that contain the database. */
-    return lapse_is_ok(result) && search.is_widened ? list_grants(origin, NULL, visit_any_grant, &search, error)
-                                                    : result;
+    return lapse_is_ok(result) && search.window.until_ms != 0
+               ? list_grants(origin, NULL, visit_if_in_window, &search, error)
+               : result;
 }
 
 static void note_if_incomplete(void *id, const struct lapse_exposure *exposure)
@@ -245,6 +270,7 @@ struct origin_exposed {
     SLIST_ENTRY(origin_exposed) entry;
     char subject[LIMIT_SUBJECT + 1]; /* "" if the exposure may concern any subject. */
     char grant[GRANT_ID_TEXT_SIZE];  /* ORIGIN_UNKNOWN_GRANT if the exposure is widened. */
+    struct window window;
     bool is_absence;
 };
 
@@ -254,6 +280,7 @@ static void add_exposed(struct origin *origin, const struct lapse_exposure *expo
     struct origin_exposed *exposed = mem_calloc(1, sizeof *exposed);
     (void)snprintf(exposed->subject, sizeof exposed->subject, "%s", subject);
     (void)snprintf(exposed->grant, sizeof exposed->grant, "%s", grant);
+    exposed->window = window_of(exposure);
     exposed->is_absence = exposure->kind == LAPSE_EXPOSURE_ABSENT;
     SLIST_INSERT_HEAD(&origin->exposed, exposed, entry);
 }
@@ -267,24 +294,65 @@ static void add_exposed_grants(void *origin, const struct lapse_exposure *exposu
             add_exposed(origin, exposure, exposure->grants[i].subject, exposure->grants[i].grant_id);
 }
 
-bool origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database, const char *subject,
-                               char grant[GRANT_ID_TEXT_SIZE], bool *has_absence)
+/* Returns false if the cluster did not respond. */
+static bool load_exposed(struct origin *origin, const struct provisioner_database *database)
 {
     struct lapse_error ignored;
-    const struct origin_exposed *exposed;
-    const char *found = NULL;
     if (origin->listing == ORIGIN_NOT_LISTED)
         origin->listing = lapse_is_ok(list_exposures(origin, database, add_exposed_grants, origin, &ignored))
                               ? ORIGIN_LISTED
                               : ORIGIN_LISTING_FAILED;
-    *has_absence = false;
-    SLIST_FOREACH (exposed, &origin->exposed, entry) {
-        if (exposed->subject[0] != '\0' && strcmp(exposed->subject, subject) != 0)
+    return origin->listing == ORIGIN_LISTED;
+}
+
+static bool may_concern(const struct origin_exposed *exposed, const char *subject)
+{
+    return exposed->subject[0] == '\0' || strcmp(exposed->subject, subject) == 0;
+}
+
+bool origin_has_absence(struct origin *origin, const struct provisioner_database *database, const char *subject)
+{
+    const struct origin_exposed *exposed;
+    if (!load_exposed(origin, database))
+        return false;
+    SLIST_FOREACH (exposed, &origin->exposed, entry)
+        if (exposed->is_absence && may_concern(exposed, subject))
+            return true;
+    return false;
+}
+
+struct exposed_search {
+    const struct provisioner_database *database;
+    struct server_access access;
+    struct window window;
+    origin_grant_cb each;
+    void *arg;
+};
+
+static bool visit_if_exposed(void *arg, const struct lapse_grant *grant)
+{
+    const struct exposed_search *search = arg;
+    if (is_in_window(grant, search->window) && grant_allowed_role(search->database, grant, &search->access))
+        search->each(search->arg, grant->id);
+    return true;
+}
+
+bool origin_list_exposed_grants(struct origin *origin, const struct provisioner_database *database, const char *subject,
+                                const struct server_access *access, origin_grant_cb each, void *arg)
+{
+    struct exposed_search search = {database, *access, .each = each, .arg = arg};
+    struct lapse_error ignored;
+    search.access.began_before_ms = INT64_MAX;
+    for (const struct origin_exposed *exposed = load_exposed(origin, database) ? SLIST_FIRST(&origin->exposed) : NULL;
+         exposed != NULL && origin->listing == ORIGIN_LISTED; exposed = SLIST_NEXT(exposed, entry)) {
+        if (!may_concern(exposed, subject))
             continue;
-        found = found == NULL || strcmp(found, exposed->grant) == 0 ? exposed->grant : ORIGIN_UNKNOWN_GRANT;
-        *has_absence |= exposed->is_absence;
+        search.window = exposed->window;
+        if (search.window.after_revision == 0)
+            each(arg, exposed->grant);
+        else if (!lapse_is_ok(list_grants(origin, subject, visit_if_exposed, &search, &ignored)))
+            origin->listing = ORIGIN_LISTING_FAILED;
     }
-    strcpy(grant, found == NULL ? ORIGIN_UNKNOWN_GRANT : found);
     return origin->listing == ORIGIN_LISTED;
 }
 

@@ -18,7 +18,8 @@ struct origin {
     const struct point_config *point;
     bool only_active;            /* Consider only active grants. */
     struct lapse_client *client; /* NULL if not connected. */
-    /* The grants that the database's exposures name, as origin_find_exposed_grant has listed them. */
+    /* The grants that the database's exposures name, as origin_has_absence or origin_list_exposed_grants has listed
+     * them. */
     SLIST_HEAD(, origin_exposed) exposed;
     enum { ORIGIN_NOT_LISTED, ORIGIN_LISTED, ORIGIN_LISTING_FAILED } listing;
 };
@@ -30,8 +31,8 @@ lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_d
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Calls `each` for the roles that an earlier provisioner process reported as not terminated in this database. Also
  * calls `each`, without `is_ours`, for each role that an earlier process may have given. A role of the second kind has
- * a subject, and it has a grant if the exposure lists its grants. The same role may be reported several times. Blocks
- * and fails like origin_is_a_grant. */
+ * a subject, and it has a grant unless an exposure may concern any grant. The same role may be reported several times.
+ * Blocks and fails like origin_is_a_grant. */
 lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
                                     server_access_cb each, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds an exposure of this database that does not list its grants (it is widened), and whose grants the cluster may
@@ -39,12 +40,16 @@ lapse_result origin_list_unverified(struct origin *origin, const struct provisio
  * missed no grant. Blocks and fails like origin_is_a_grant. */
 lapse_result origin_find_incomplete_exposure(struct origin *origin, const struct provisioner_database *database,
                                              uint64_t *id, struct lapse_error *error) LAPSE_MUST_USE;
-/* Finds the only grant of `subject` that this database's exposures name. Writes ORIGIN_UNKNOWN_GRANT if there is none,
- * or there may be several. Sets `*has_absence` if an ABSENT exposure names the subject or is widened. Returns false if
- * the cluster did not respond. Only the first call after origin_close queries the cluster, and blocks like
- * origin_is_a_grant. Later calls use its result, also if it failed. */
-bool origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database, const char *subject,
-                               char grant[GRANT_ID_TEXT_SIZE], bool *has_absence) LAPSE_MUST_USE;
+/* Returns true if an ABSENT exposure of this database names the subject or is widened. Returns false if the cluster did
+ * not respond. Only the first call after origin_close lists the exposures, and blocks like origin_is_a_grant. Later
+ * calls use its result, also if it failed. */
+bool origin_has_absence(struct origin *origin, const struct provisioner_database *database, const char *subject);
+typedef void (*origin_grant_cb)(void *arg, const char *grant);
+/* Calls `each`, possibly several times, for each grant of `subject` that this database's exposures concern and that may
+ * have allowed the access. The grant is ORIGIN_UNKNOWN_GRANT for an exposure that may concern any grant. Returns false
+ * if the cluster did not respond. Shares the list of exposures with origin_has_absence. */
+bool origin_list_exposed_grants(struct origin *origin, const struct provisioner_database *database, const char *subject,
+                                const struct server_access *access, origin_grant_cb each, void *arg) LAPSE_MUST_USE;
 /* Writes the description of the guard session for `access`, from which origin_list_unverified reads the role and the
  * account. `is_unlisted`: the role may never have been given. Returns false if the names do not fit. */
 bool origin_describe(const struct server_access *access, bool is_unlisted,

@@ -167,6 +167,37 @@ static lapse_result run_query(struct server *server, const char *sql, const char
                         error);
 }
 
+/* Appends to an array literal such as {"dev1","orders_read"}. */
+static void append_name(struct buf *array, const char *name)
+{
+    bool is_first = array->len == 0;
+    CHECK(lapse_is_ok(buf_printf(array, "%s\"", is_first ? "{" : ",")));
+    for (; *name != '\0'; name++)
+        CHECK(lapse_is_ok(buf_printf(array, "%s%c", *name == '"' || *name == '\\' ? "\\" : "", *name)));
+    CHECK(lapse_is_ok(buf_printf(array, "\"")));
+}
+
+static const char *end_array(struct buf *array)
+{
+    CHECK(lapse_is_ok(buf_append(array, array->len == 0 ? "{}" : "}", array->len == 0 ? 3 : 2)));
+    return (const char *)array->data;
+}
+
+/* Writes the array {"dev1","orders_read","dev2","orders_read"}, in which each account is followed by its role. */
+static const char *write_pairs(struct buf *array, const struct server_access *const *accesses, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        append_name(array, accesses[i]->account);
+        append_name(array, accesses[i]->role);
+    }
+    return end_array(array);
+}
+
+/* Joins the account `a` and the role `r` of each pair in $1. */
+#define PAIRS                                                                                                          \
+    "generate_series(1, cardinality($1::name[]), 2) i JOIN pg_roles a ON a.rolname = ($1::name[])[i] JOIN pg_roles r " \
+    "ON r.rolname = ($1::name[])[i + 1]"
+
 /* --- Statements without parameters -------------------------------------------------------------------------------- */
 
 struct quoted {
@@ -272,31 +303,35 @@ static lapse_result fence_connections(struct server *server, struct lapse_error 
 
 /* --- Giving roles ------------------------------------------------------------------------------------------------- */
 
-/* Checks whether the account has the role for another reason, in which case it would outlast the grant. Inheritance
- * through the provisioner's own roles is fine, because a writer role often includes the reader role. */
-static lapse_result find_other_way(struct server *server, const struct server_access *access, bool *has_it,
-                                   struct lapse_error *error)
+/* Checks whether an account has its role for another reason, in which case it would outlast the grant. Inheritance
+ * through the provisioner's own roles is fine, because a writer role often includes the reader role. The message of
+ * NOT_FOUND names the first access. */
+static lapse_result find_other_way(struct server *server, const struct server_access *const *accesses, uint32_t n,
+                                   bool *has_it, struct lapse_error *error)
 {
     static const char sql[] =
         "SELECT a.rolsuper OR EXISTS (SELECT FROM pg_auth_members m JOIN pg_roles g ON g.oid = m.grantor "
         "WHERE m.member = a.oid AND g.rolname <> current_user AND pg_has_role(m.roleid, r.oid, 'MEMBER')) "
-        "FROM pg_roles a, pg_roles r WHERE a.rolname = $1 AND r.rolname = $2";
+        "FROM " PAIRS " ORDER BY 1 DESC";
     PGresult *rows = NULL;
-    lapse_result result = run_query(server, sql, access->account, access->role, &rows, error);
-    if (lapse_is_ok(result) && PQntuples(rows) == 0)
+    struct buf pairs;
+    buf_init(&pairs, STATEMENTS_MAX);
+    lapse_result result = run_query(server, sql, write_pairs(&pairs, accesses, n), NULL, &rows, error);
+    if (lapse_is_ok(result) && PQntuples(rows) < (int)n)
         result = lapse_fail(error, LAPSE_NOT_FOUND,
                             "the account %s or the role %s does not exist in PostgreSQL; create it with CREATE ROLE",
-                            access->account, access->role);
+                            accesses[0]->account, accesses[0]->role);
     else if (lapse_is_ok(result))
         *has_it = *PQgetvalue(rows, 0, 0) == 't';
     PQclear(rows);
+    buf_free(&pairs);
     return result;
 }
 
 static lapse_result check_is_free(struct server *server, const struct server_access *access, struct lapse_error *error)
 {
     bool has_it = false;
-    lapse_result result = find_other_way(server, access, &has_it, error);
+    lapse_result result = find_other_way(server, &access, 1, &has_it, error);
     if (result.code == LAPSE_NOT_FOUND)
         result.code = LAPSE_FAILED_PRECONDITION;
     return has_it ? server_refuse_role(access, error) : result;
@@ -459,22 +494,6 @@ static lapse_result write_revoke(const struct server *server, const struct quote
     if (lapse_is_ok(result) && keeps == SERVER_KEEPS_NOTHING && server->database->login)
         result = buf_printf(sql, "ALTER ROLE %s NOLOGIN; ", q->account);
     return result;
-}
-
-/* Appends to an array literal such as {"dev1","orders_read"}. */
-static void append_name(struct buf *array, const char *name)
-{
-    bool is_first = array->len == 0;
-    CHECK(lapse_is_ok(buf_printf(array, "%s\"", is_first ? "{" : ",")));
-    for (; *name != '\0'; name++)
-        CHECK(lapse_is_ok(buf_printf(array, "%s%c", *name == '"' || *name == '\\' ? "\\" : "", *name)));
-    CHECK(lapse_is_ok(buf_printf(array, "\"")));
-}
-
-static const char *end_array(struct buf *array)
-{
-    CHECK(lapse_is_ok(buf_append(array, array->len == 0 ? "{}" : "}", array->len == 0 ? 3 : 2)));
-    return (const char *)array->data;
 }
 
 /* Checks that the accounts lack the roles on a standby. Its log position does not show that if it follows another
@@ -743,20 +762,6 @@ static lapse_result find_in_roles(struct server *server, const char *sql, struct
     return result;
 }
 
-/* Runs `sql` with an array of the account and the role as $1. */
-static lapse_result find_of_access(struct server *server, const struct server_access *access, const char *sql,
-                                   const char *before, const char *after, struct faults *faults,
-                                   struct lapse_error *error)
-{
-    struct buf names;
-    buf_init(&names, STATEMENTS_MAX);
-    append_name(&names, access->account);
-    append_name(&names, access->role);
-    lapse_result result = report_each(server, sql, end_array(&names), before, after, faults, error);
-    buf_free(&names);
-    return result;
-}
-
 /* Finds objects that keep running with the privileges of the role that owns them. A user can leave them wherever their
  * own account may create objects. A rule has the same effect as a view. Also finds memberships that a managed role has
  * granted. */
@@ -775,12 +780,10 @@ static const char left_behind[] =
  * user's access. A GRANT to PUBLIC counts while the account can connect. */
 static const char given_away[] =
     "SELECT DISTINCT format('%I has granted privileges on %s: REVOKE ALL ON %s FROM %s', r.rolname, t.id::regclass, "
-    "t.id::regclass, CASE x.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(a.rolname) END) FROM pg_roles a, pg_roles r, "
+    "t.id::regclass, CASE x.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(a.rolname) END) FROM " PAIRS ", "
     "(SELECT oid, relacl FROM pg_class WHERE relacl IS NOT NULL UNION ALL SELECT attrelid, attacl FROM pg_attribute "
-    "WHERE attacl IS NOT NULL) t(id, acl), LATERAL aclexplode(t.acl) x WHERE a.rolname = ($1::text[])[1] AND r.rolname "
-    "= "
-    "($1::text[])[2] AND x.grantor = r.oid AND x.grantee IN (0, a.oid) AND has_database_privilege(a.oid, "
-    "current_database(), 'CONNECT')";
+    "WHERE attacl IS NOT NULL) t(id, acl), LATERAL aclexplode(t.acl) x WHERE x.grantor = r.oid AND x.grantee IN (0, "
+    "a.oid) AND has_database_privilege(a.oid, current_database(), 'CONNECT')";
 
 /* A trigger runs its owner's code as the user that changes the table, such as an application. */
 static const char triggers[] =
@@ -795,25 +798,44 @@ static const char orphaned_sessions[] = "SELECT format('process %s of a dropped 
                                         "pg_terminate_backend(%s)', pid, pid) "
                                         "FROM pg_stat_activity WHERE usesysid IS NOT NULL AND usename IS NULL";
 
-/* Finds remnants of one access. The role may have been granted in another way during the grant. */
-static lapse_result find_remnants(struct server *server, const struct server_access *access, struct faults *faults,
-                                  struct lapse_error *error)
+/* Finds remnants of the accesses. A role may have been granted in another way during the grant. */
+static lapse_result find_remnants(struct server *server, const struct server_access *const *accesses, uint32_t n,
+                                  struct faults *faults, struct lapse_error *error)
 {
     bool has_it = false;
     struct lapse_error why;
-    lapse_result result = find_of_access(server, access, pg_prepared_transactions, "the prepared transaction ",
-                                         " is still open", faults, error);
+    struct buf array;
+    buf_init(&array, STATEMENTS_MAX);
+    const char *pairs = write_pairs(&array, accesses, n);
+    lapse_result result = report_each(server, pg_prepared_transactions, pairs, "the prepared transaction ",
+                                      " is still open", faults, error);
     if (lapse_is_ok(result))
-        result = find_of_access(server, access, given_away, "", "", faults, error);
+        result = report_each(server, given_away, pairs, "", "", faults, error);
     if (lapse_is_ok(result))
-        result = find_of_access(server, access, triggers, "", "", faults, error);
+        result = report_each(server, triggers, pairs, "", "", faults, error);
     if (lapse_is_ok(result))
         result = report_each(server, orphaned_sessions, NULL, "", "", faults, error);
     if (lapse_is_ok(result))
-        result = find_other_way(server, access, &has_it, error);
-    if (has_it && !lapse_is_ok(server_refuse_role(access, &why)))
+        result = find_other_way(server, accesses, n, &has_it, error);
+    if (has_it && !lapse_is_ok(server_refuse_role(accesses[0], &why)))
         faults->each(faults->arg, why.message);
+    buf_free(&array);
     return result;
+}
+
+static void note_remnant(void *are_gone, const char *fault)
+{
+    (void)fault;
+    *(bool *)are_gone = false;
+}
+
+static lapse_result check_are_gone(struct server *server, const struct server_access *const *accesses, uint32_t n,
+                                   bool *are_gone, struct lapse_error *error)
+{
+    bool has_none = true;
+    const lapse_result result = find_remnants(server, accesses, n, &(struct faults){note_remnant, &has_none}, error);
+    *are_gone = has_none && lapse_is_ok(result);
+    return result.code == LAPSE_UNAVAILABLE ? result : lapse_ok();
 }
 
 static lapse_result find_remaining_access(struct server *server, const struct server_access *access,
@@ -821,7 +843,7 @@ static lapse_result find_remaining_access(struct server *server, const struct se
 {
     struct faults faults = {each, arg};
     if (access != NULL)
-        return find_remnants(server, access, &faults, error);
+        return find_remnants(server, &access, 1, &faults, error);
     lapse_result result = find_in_roles(server, open_roles, &faults, error);
     return lapse_is_ok(result) ? find_in_roles(server, left_behind, &faults, error) : result;
 }
@@ -975,6 +997,7 @@ const struct server_kind server_postgresql = {
     .ends_max = SERVER_ENDS_MAX,
     .connections = list_connections,
     .elsewhere = find_remaining_access,
+    .are_gone = check_are_gone,
     .list = list_accesses,
     .check = check_setup,
     .others = list_privileged_accounts,

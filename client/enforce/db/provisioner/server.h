@@ -93,6 +93,10 @@ struct server_kind {
      * NULL: the ways that concern all accounts. NOT_FOUND: the account was dropped or renamed. */
     lapse_result (*elsewhere)(struct server *server, const struct server_access *access, server_fault_cb each,
                               void *arg, struct lapse_error *error);
+    /* Sets `*are_gone` if `elsewhere` would succeed and report nothing for each of at most SERVER_ENDS_MAX accesses.
+     * NULL if that is no faster than calling `elsewhere` for each of them. */
+    lapse_result (*are_gone)(struct server *server, const struct server_access *const *accesses, uint32_t n,
+                             bool *are_gone, struct lapse_error *error);
     /* Lists the accounts that have a role which this provisioner may have granted. */
     lapse_result (*list)(struct server *server, server_access_cb each, void *arg, struct lapse_error *error);
     /* Reports problems that would prevent the provisioner from working, each with its fix. */
