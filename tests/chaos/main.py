@@ -144,7 +144,6 @@ def play_campaign(run, options):
 def main(options):
     print(f"seed {options.seed}, {options.seconds} seconds")
     run = Run()
-    run.oracles.has_spare_cpu = options.bystanders or options.seconds > DEFAULT_SECONDS
     try:
         play_campaign(run, options)
     except Aborted:

@@ -27,8 +27,6 @@ class Oracles:
     def __init__(self, timeline):
         self.timeline = timeline
         self.violations = []
-        # Without spare CPU, a point can fail to confirm a revocation in time, which fails all commands in its scope.
-        self.has_spare_cpu = False
         # Counts each kind of situation that the run has exercised, for the coverage check.
         self.counts = collections.Counter()
         self.counts_lock = threading.Lock()
@@ -153,9 +151,7 @@ class Oracles:
                 else:
                     exposure = self.exposures[summary["id"]]
                     is_related = any(self.is_exposed(access, exposure) for access in command.unenforced)
-                if not is_related and exposure["kind"] == "EXPOSURE_UNCONFIRMED" and not self.has_spare_cpu:
-                    self.count("failures for an unrelated user, because a point did not confirm in time")
-                elif not is_related:
+                if not is_related:
                     self.report(
                         PRECISION, f"{command} is {command.result} because of an unrelated exposure: {exposure}"
                     )
