@@ -17,18 +17,22 @@
 
 #define EXIT_USAGE 64
 #define NODE_FLAGS_MAX 16
+#define LIST_SIZE 256
+#define COMMAND_SIZE 1024
 /* Bounds of the duration of the benchmark's grants in a running cluster, where they remain if the run is killed. The
  * minimum allows for node failures and several elections. */
 #define ITEM_MS_MIN 120000u
 #define ITEM_MS_MAX (24u * 3600 * 1000)
 /* A point needs one descriptor for its connection, and one for a connection that it is closing. */
 #define DESCRIPTORS_POINT 2u
+/* The open sessions of `report` need two descriptors each. */
+#define DESCRIPTORS_REPORT 3500u
 
-static const struct scenario *const scenarios[] = {
-    &scenario_revocation, &scenario_fanout, &scenario_expiry,  &scenario_failover, &scenario_overrun,
-    &scenario_throughput, &scenario_memory, &scenario_restart, &scenario_check,    &scenario_agent,
-    &scenario_database,   &scenario_points, &scenario_floor};
-static const struct scenario *const commands[] = {&command_report, &command_setup, &command_teardown};
+static const struct scenario *const scenarios[] = {&scenario_revocation, &scenario_fanout,     &scenario_expiry,
+                                                   &scenario_overrun,    &scenario_throughput, &scenario_memory,
+                                                   &scenario_restart,    &scenario_check,      &scenario_agent,
+                                                   &scenario_database,   &scenario_points,     &scenario_floor};
+static const struct scenario *const commands[] = {&command_report, &command_render, &command_setup, &command_teardown};
 
 struct command_line {
     const struct scenario *scenario;
@@ -37,6 +41,7 @@ struct command_line {
     const char *plots;
     char *node_flags[NODE_FLAGS_MAX + 1];
     int n_node_flags;
+    char profiles[LIST_SIZE], faults[LIST_SIZE], command[COMMAND_SIZE];
 };
 
 static int usage_error(const char *format, ...) LAPSE_PRINTF(1, 2);
@@ -132,7 +137,7 @@ static const struct cli_flag scenario_flags[] = {
         .name = "duration",
         .value = "DURATION",
         .kind = CLI_DURATION,
-        .help = "how long to measure, in whole seconds; the failover scenario measures for this time after the fault",
+        .help = "how long to measure, in whole seconds; for report, the shortest duration of a row without a fault",
         .min = 1000,
         .max = ITEM_MS_MAX,
     },
@@ -170,9 +175,8 @@ static const struct cli_flag scenario_flags[] = {
         .name = "fault",
         .value = "KIND",
         .kind = CLI_CHOICE,
-        .help = "how the node fails; partition and none apply only to the failover scenario, and stop only to the "
-                "points scenario",
-        .choices = "kill freeze partition stop none",
+        .help = "how the node fails",
+        .choices = "kill freeze stop",
     },
     {
         .name = "victim",
@@ -180,6 +184,67 @@ static const struct cli_flag scenario_flags[] = {
         .kind = CLI_CHOICE,
         .help = "the node that fails",
         .choices = "leader follower",
+    },
+    {
+        .name = "profiles",
+        .value = "LIST",
+        .kind = CLI_CHOICES,
+        .help = "report: the profiles to measure (default: production,idle)",
+        .choices = "production idle capacity peers",
+    },
+    {
+        .name = "faults",
+        .value = "LIST",
+        .kind = CLI_CHOICES,
+        .help = "report: the faults to inject (default: all)",
+        .choices = "none leader-frozen leader-partitioned follower-frozen follower-partitioned leader-killed "
+                   "follower-killed rolling-restart slow-disk",
+    },
+    {
+        .name = "target-p50",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "report: how far p50 may exceed the floor without a fault",
+        .fallback = "10ms",
+        .max = ITEM_MS_MAX,
+    },
+    {
+        .name = "target-p99",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "report: how far p99 may exceed the floor without a fault",
+        .fallback = "40ms",
+        .max = ITEM_MS_MAX,
+    },
+    {
+        .name = "target-kill",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "report: how much a killed node may add to p50; it may add twice that to the maximum",
+        .fallback = "50ms",
+        .max = ITEM_MS_MAX,
+    },
+    {
+        .name = "target-freeze",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "report: the same for a frozen or partitioned node",
+        .fallback = "200ms",
+        .max = ITEM_MS_MAX,
+    },
+    {
+        .name = "target-denials",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .help = "report: the number of wrong denials that a row may have",
+        .fallback = "0",
+    },
+    {
+        .name = "target-terminations",
+        .value = "N",
+        .kind = CLI_NUMBER,
+        .help = "report: the number of wrongly terminated sessions that a row may have",
+        .fallback = "0",
     },
     {.name = "brief", .help = "run only a short functional check, whose figures are meaningless"},
     {.name = NULL},
@@ -189,7 +254,7 @@ static const struct cli_flag other_flags[] = {
         .name = "system",
         .value = "NAME",
         .kind = CLI_TEXT,
-        .help = "lapse, etcd, redis, nats or vault",
+        .help = "lapse, etcd, redis or nats",
         .fallback = "lapse",
     },
     {.name = "tuning", .value = "NAME", .kind = CLI_TEXT, .help = "a configuration of the system; see --list"},
@@ -198,6 +263,12 @@ static const struct cli_flag other_flags[] = {
         .value = "FILE",
         .kind = CLI_FILE,
         .help = "the server's executable (default: the lapsed of this build, or the one in PATH)",
+    },
+    {
+        .name = "library",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "report: a liblapse.so whose guard the enforcement points use, for example that of another version",
     },
     {
         .name = "node-flag",
@@ -231,7 +302,9 @@ static const struct cli_flag other_flags[] = {
         .kind = CLI_FILE,
         .help = "report: the HTML file to write; default lapse-bench-report.html, with lapse-bench-report.json",
     },
-    {.name = "no-peers", .help = "report: measure only Lapse"},
+    {.name = "from", .value = "FILE", .kind = CLI_FILE, .help = "render: the JSON file of a report"},
+    {.name = "svg", .value = "FILE", .kind = CLI_FILE, .help = "render: write the plot"},
+    {.name = "markdown", .value = "FILE", .kind = CLI_FILE, .help = "render: write the tables"},
     {
         .name = "pki",
         .value = "DIR",
@@ -249,9 +322,9 @@ static void print_scenario(const struct scenario *scenario)
 {
     printf("  %-11s  %s\n", scenario->name, scenario->summary);
     if (scenario->flags != NULL)
-        printf("%15s%s\n", "", scenario->flags);
+        cli_print_wrapped(stdout, scenario->flags, 15, printf("%15s", ""));
     if (scenario->endpoint_flags != NULL)
-        printf("%15swith --endpoints: %s\n", "", scenario->endpoint_flags);
+        cli_print_wrapped(stdout, scenario->endpoint_flags, 15, printf("%15swith --endpoints: ", ""));
 }
 
 static void print_help(void)
@@ -268,7 +341,7 @@ static void print_help(void)
           "/tmp), so the\nresults depend on that disk. Percentiles use the nearest-rank method. "
           "docs/guides/benchmark.md describes each scenario.\n\nExamples:\n  lapse-bench report\n  lapse-bench "
           "revocation --subscribers 300 --writes 500 --json revocation.json\n  lapse-bench revocation --system etcd "
-          "--subscribers 300 --writes 500\n  lapse-bench failover --rounds 20 --plots plots\n",
+          "--subscribers 300 --writes 500\n  lapse-bench report --profiles capacity,peers\n",
           stdout);
 }
 
@@ -295,26 +368,43 @@ static bool is_one_of(const char *word, const char *const *list)
 
 static struct bench_settings read_settings(const struct cli_flags *flags)
 {
-    return (struct bench_settings){.nodes = (uint32_t)cli_flags_number(flags, "nodes"),
-                                   .subscribers = (uint32_t)cli_flags_number(flags, "subscribers"),
-                                   .connections = (uint32_t)cli_flags_number(flags, "connections"),
-                                   .writes = (uint32_t)cli_flags_number(flags, "writes"),
-                                   .warmup = (uint32_t)cli_flags_number(flags, "warmup"),
-                                   .points = (uint32_t)cli_flags_number(flags, "points"),
-                                   .lease = (uint32_t)cli_flags_number(flags, "lease"),
-                                   .rounds = (uint32_t)cli_flags_number(flags, "rounds"),
-                                   .items = (uint32_t)cli_flags_number(flags, "items"),
-                                   .in_flight = (uint32_t)cli_flags_number(flags, "in-flight"),
-                                   .rate = (uint32_t)cli_flags_number(flags, "rate"),
-                                   .background = (uint32_t)cli_flags_number(flags, "background"),
-                                   .seconds = (uint32_t)(cli_flags_number(flags, "duration") / 1000),
-                                   .preload = (uint32_t)cli_flags_number(flags, "preload"),
-                                   .has_warmup = cli_flags_given(flags, "warmup"),
-                                   .wait = cli_flags_text(flags, "until"),
-                                   .fault = cli_flags_text(flags, "fault"),
-                                   .victim = cli_flags_text(flags, "victim"),
-                                   .brief = cli_flags_given(flags, "brief"),
-                                   .no_peers = cli_flags_given(flags, "no-peers")};
+    return (struct bench_settings){
+        .nodes = (uint32_t)cli_flags_number(flags, "nodes"),
+        .subscribers = (uint32_t)cli_flags_number(flags, "subscribers"),
+        .connections = (uint32_t)cli_flags_number(flags, "connections"),
+        .writes = (uint32_t)cli_flags_number(flags, "writes"),
+        .warmup = (uint32_t)cli_flags_number(flags, "warmup"),
+        .points = (uint32_t)cli_flags_number(flags, "points"),
+        .lease = (uint32_t)cli_flags_number(flags, "lease"),
+        .rounds = (uint32_t)cli_flags_number(flags, "rounds"),
+        .items = (uint32_t)cli_flags_number(flags, "items"),
+        .in_flight = (uint32_t)cli_flags_number(flags, "in-flight"),
+        .rate = (uint32_t)cli_flags_number(flags, "rate"),
+        .background = (uint32_t)cli_flags_number(flags, "background"),
+        .seconds = (uint32_t)(cli_flags_number(flags, "duration") / 1000),
+        .preload = (uint32_t)cli_flags_number(flags, "preload"),
+        .has_warmup = cli_flags_given(flags, "warmup"),
+        .wait = cli_flags_text(flags, "until"),
+        .fault = cli_flags_text(flags, "fault"),
+        .victim = cli_flags_text(flags, "victim"),
+        .brief = cli_flags_given(flags, "brief"),
+        .tuning = cli_flags_text(flags, "tuning"),
+        .library = cli_flags_text(flags, "library"),
+        .targets = {.p50_ms = (uint32_t)cli_flags_number(flags, "target-p50"),
+                    .p99_ms = (uint32_t)cli_flags_number(flags, "target-p99"),
+                    .kill_ms = (uint32_t)cli_flags_number(flags, "target-kill"),
+                    .freeze_ms = (uint32_t)cli_flags_number(flags, "target-freeze"),
+                    .denials = (uint32_t)cli_flags_number(flags, "target-denials"),
+                    .terminations = (uint32_t)cli_flags_number(flags, "target-terminations")}};
+}
+
+/* Joins the values of a flag that may be repeated. Returns `out`, or NULL if the flag is absent. */
+static const char *join_values(const struct cli_flags *flags, const char *name, char out[LIST_SIZE])
+{
+    for (const struct cli_value *value = flags->values; value < flags->values + flags->n_values; value++)
+        if (strcmp(value->flag->name, name) == 0)
+            snprintf(out + strlen(out), LIST_SIZE - strlen(out), "%s,", value->text);
+    return out[0] != '\0' ? out : NULL;
 }
 
 /* Copies the parsed flags into `line`. Returns 0, or the exit code of a usage error. */
@@ -336,6 +426,8 @@ static int read_flags(struct command_line *line)
         line->node_flags[line->n_node_flags++] = (char *)(uintptr_t)value->text;
     }
     bench->settings = read_settings(flags);
+    bench->settings.profiles = join_values(flags, "profiles", line->profiles);
+    bench->settings.faults = join_values(flags, "faults", line->faults);
     bench->options = (struct system_options){.keep = cli_flags_given(flags, "keep"),
                                              .tuning = cli_flags_text(flags, "tuning"),
                                              .program = cli_flags_text(flags, "program"),
@@ -344,6 +436,9 @@ static int read_flags(struct command_line *line)
                                              .metrics = cli_flags_text(flags, "metrics")};
     bench->json = cli_flags_text(flags, "json");
     bench->html = cli_flags_text(flags, "html");
+    bench->svg = cli_flags_text(flags, "svg");
+    bench->markdown = cli_flags_text(flags, "markdown");
+    bench->from = cli_flags_text(flags, "from");
     bench->pki = cli_flags_text(flags, "pki");
     line->plots = cli_flags_text(flags, "plots");
     return 0;
@@ -406,7 +501,9 @@ static int check_flags(const struct command_line *line)
                                !takes_effect(scenario, !has_endpoints, name) ? ""
                                : has_endpoints                               ? " with --endpoints"
                                                                              : " without --endpoints");
-        if (line->bench.kind != system_kinds[0] && lists_flag("--until --points --lease --credentials --metrics", name))
+        if (line->bench.kind != system_kinds[0] &&
+            (lists_flag("--until --points --lease --credentials --metrics --profiles --library", name) ||
+             strncmp(name, "target-", strlen("target-")) == 0))
             return usage_error("--%s applies only to Lapse, not to %s", name, line->bench.kind->name);
     }
     return 0;
@@ -420,13 +517,8 @@ static int check_system(const struct command_line *line)
     const char *name = line->scenario->name;
     if ((needs & NEEDS_LAPSE) != 0 && kind != system_kinds[0])
         return usage_error("the scenario %s applies only to Lapse", name);
-    if (kind->is_failover_only && options->endpoints != NULL)
-        return usage_error("%s can be measured only on a cluster that lapse-bench starts: remove --endpoints",
-                           kind->name);
-    if ((kind->is_failover_only && line->scenario != &scenario_failover) ||
-        ((needs & NEEDS_EXPIRY) != 0 && (kind->can & SYSTEM_CAN_EXPIRE) == 0) ||
-        ((needs & NEEDS_FAIL_OVER) != 0 && (kind->can & SYSTEM_CAN_FAIL_OVER) == 0) ||
-        ((needs & NEEDS_WATCH) != 0 && (kind->can & SYSTEM_CAN_WATCH) == 0))
+    if (((needs & NEEDS_EXPIRY) != 0 && (kind->can & SYSTEM_CAN_EXPIRE) == 0) ||
+        ((needs & NEEDS_FAIL_OVER) != 0 && (kind->can & SYSTEM_CAN_FAIL_OVER) == 0))
         return usage_error("%s does not support the scenario %s", kind->name, name);
     if ((needs & NEEDS_THREE_NODES) != 0 && options->nodes < 3)
         return usage_error("%s requires at least 3 nodes", name);
@@ -519,7 +611,8 @@ static int run_command_line(struct command_line *line)
     uint32_t connections = bench->settings.subscribers > bench->settings.connections ? bench->settings.subscribers
                                                                                      : bench->settings.connections;
     uint32_t points = bench->settings.points < POINTS_HOST_MAX ? bench->settings.points : POINTS_HOST_MAX;
-    lapse_result result = descriptors_raise(connections + DESCRIPTORS_POINT * points + 512, &error);
+    uint32_t sessions = line->scenario == &command_report ? DESCRIPTORS_REPORT : 0;
+    lapse_result result = descriptors_raise(connections + DESCRIPTORS_POINT * points + sessions + 512, &error);
     bool is_command = line->scenario->is_command;
     if (lapse_is_ok(result) && is_command)
         result = line->scenario->run(bench, &error);
@@ -538,7 +631,7 @@ static int run_command_line(struct command_line *line)
         /* Skip the exit handlers, because clients that the scenario left open may still be running. */
         _exit(EXIT_FAILURE);
     }
-    return written ? EXIT_SUCCESS : EXIT_FAILURE;
+    return written ? bench->exit_code : EXIT_FAILURE;
 }
 
 int main(int argc, char **argv)
@@ -563,6 +656,10 @@ int main(int argc, char **argv)
         code = check_all(&line);
     if (code != 0)
         return code;
+    for (int i = 0; i < argc; i++)
+        snprintf(line.command + strlen(line.command), COMMAND_SIZE - strlen(line.command), "%s%s", i == 0 ? "" : " ",
+                 i == 0 ? "lapse-bench" : argv[i]);
+    line.bench.command = line.command;
     bench_catch_signals();
     return run_command_line(&line);
 }

@@ -37,7 +37,7 @@ test_packages=(abigail-tools nginx haproxy caddy pamtester sudo openssh-client o
   postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
-# The packages that scripts/bench-peers needs: the peer systems and gnuplot. Without hiredis, lapse-bench is built without Redis support.
+# The packages that only lapse-bench needs: the peer systems and gnuplot. Without hiredis, lapse-bench is built without Redis support.
 bench_packages=(nginx postgresql pgbouncer etcd-server redis-server libhiredis-dev nats-server gnuplot-nox)
 
 die() {

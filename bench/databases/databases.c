@@ -63,7 +63,7 @@ static lapse_result proxy_start(struct databases *databases, struct lapse_error 
     char program[PROCESS_PATH_SIZE], config[PROCESS_PATH_SIZE + 32];
     struct cluster_user as;
     struct buf text;
-    if (!process_find_lapse(program))
+    if (!process_find_own("client", "lapse", program))
         return lapse_fail(
             error, LAPSE_NOT_FOUND,
             "the database scenario requires the lapse command: build it with this program, or add it to PATH");

@@ -20,8 +20,6 @@
 #define TIMEOUT_NS 60000000000LL
 #define POLL_NS 10000000
 #define PEM_MAX 65536
-/* Without TCP, the port is only part of the socket's name. */
-#define SOCKET_NUMBER 5432
 
 /* Extra connections for the proxy itself and for the benchmark. */
 #define CONNECTIONS_SPARE 20
@@ -115,21 +113,19 @@ static lapse_result create_data_directory(struct databases *databases, struct la
     return lapse_is_ok(result) ? process_wait(&databases->server, error) : result;
 }
 
-static lapse_result config_write(const struct databases *databases, bool is_local, struct lapse_error *error)
+static lapse_result config_write(const struct databases *databases, struct lapse_error *error)
 {
-    const char *hba = is_local ? "local all all trust\n"
-                               : "local all all trust\nhostssl all all 127.0.0.1/32 trust clientcert=verify-ca\n";
+    const char *hba = "local all all trust\nhostssl all all 127.0.0.1/32 trust clientcert=verify-ca\n";
     struct buf text;
     buf_init(&text, 4096);
     lapse_result result =
         buf_printf(&text,
-                   "listen_addresses = '%s'\nport = %u\nunix_socket_directories = '%s'\nmax_connections = %u\n"
+                   "listen_addresses = '127.0.0.1'\nport = %u\nunix_socket_directories = '%s'\nmax_connections = %u\n"
                    "shared_buffers = '128MB'\nfsync = off\nsynchronous_commit = off\nfull_page_writes = off\n"
-                   "autovacuum = off\nssl = %s\nssl_cert_file = '%s/server.pem'\nssl_key_file = '%s/server.key'\n"
+                   "autovacuum = off\nssl = on\nssl_cert_file = '%s/server.pem'\nssl_key_file = '%s/server.key'\n"
                    "ssl_ca_file = '%s/ca.pem'\n",
-                   is_local ? "" : "127.0.0.1", databases->ports[DATABASE_DIRECT], databases->dir,
-                   databases->connections_max + CONNECTIONS_SPARE, is_local ? "off" : "on", databases->dir,
-                   databases->dir, databases->dir);
+                   databases->ports[DATABASE_DIRECT], databases->dir, databases->connections_max + CONNECTIONS_SPARE,
+                   databases->dir, databases->dir, databases->dir);
     CHECK(lapse_is_ok(result));
     result = file_write(databases->dir, "data/postgresql.conf", buf_slice(&text), error);
     buf_free(&text);
@@ -187,7 +183,7 @@ static lapse_result create_rows(const struct databases *databases, struct lapse_
     return process_run(&pgbench, args, error);
 }
 
-static lapse_result server_start(struct databases *databases, bool is_local, struct lapse_error *error)
+static lapse_result server_start(struct databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE];
     char *const args[] = {program, (char *)"-D", (char *)"data", NULL};
@@ -196,24 +192,15 @@ static lapse_result server_start(struct databases *databases, bool is_local, str
     snprintf(program, sizeof program, "%s/postgres", databases->programs);
     lapse_result result = create_data_directory(databases, error);
     if (lapse_is_ok(result))
-        result = config_write(databases, is_local, error);
+        result = config_write(databases, error);
     if (lapse_is_ok(result))
         result = postgres_run_as(databases, &databases->server, args, error);
     return lapse_is_ok(result) ? wait_for_server(databases, error) : result;
 }
 
-lapse_result postgres_start_local(struct databases *databases, struct lapse_error *error)
-{
-    lapse_result result = directory_make(databases->dir, error);
-    snprintf(databases->server.name, sizeof databases->server.name, "postgres");
-    snprintf(databases->server.log, sizeof databases->server.log, "%.200s/postgres.log", databases->dir);
-    databases->ports[DATABASE_DIRECT] = SOCKET_NUMBER;
-    return lapse_is_ok(result) ? server_start(databases, true, error) : result;
-}
-
 lapse_result postgres_start(struct databases *databases, struct lapse_error *error)
 {
-    lapse_result result = server_start(databases, false, error);
+    lapse_result result = server_start(databases, error);
     if (lapse_is_ok(result))
         result = create_roles(databases, error);
     return lapse_is_ok(result) ? create_rows(databases, error) : result;

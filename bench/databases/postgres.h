@@ -13,8 +13,5 @@ lapse_result postgres_run_as(const struct databases *databases, struct process *
                              struct lapse_error *error) LAPSE_MUST_USE;
 /* Starts the server, and returns when it responds and has pgbench's tables. */
 lapse_result postgres_start(struct databases *databases, struct lapse_error *error) LAPSE_MUST_USE;
-/* Starts only an empty server, which listens on a Unix socket in a new directory. Call databases_stop() after a
- * failure, too. */
-lapse_result postgres_start_local(struct databases *databases, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -10,7 +10,8 @@
 #include "net/grpc/grpc_trace.h"
 #include "net/grpc/grpc_wire.h"
 
-#define OPEN_DEFAULT 100
+/* Limit of concurrent calls until the server's settings have arrived. */
+#define OPEN_INITIAL 100
 #define WINDOW_DEFAULT 65535
 #define WINDOW_REFILL (1u << 30)
 #define CANCEL 8
@@ -69,7 +70,7 @@ void grpc_frames_begin(struct grpc_link *link)
     CHECK(nghttp2_hd_deflate_new(&link->deflater, 4096) == 0);
     link->next_id = 1;
     link->n_open = 0;
-    link->open_max = OPEN_DEFAULT;
+    link->open_max = OPEN_INITIAL;
     link->window = WINDOW_DEFAULT;
     link->received = 0;
     link->corked = false;
@@ -281,6 +282,10 @@ static void handle_settings(struct grpc_link *link, uint8_t flags, struct slice 
 {
     if ((flags & H2_ACK) != 0)
         return;
+    /* A server that names no limit has none. With a limit of our own, the calls that an election has lost would block
+     * all others until their timeout. */
+    if (link->open_max == OPEN_INITIAL)
+        link->open_max = UINT32_MAX;
     for (size_t i = 0; i + 6 <= payload.len; i += 6) {
         uint32_t name = (uint32_t)payload.data[i] << 8 | payload.data[i + 1], value = get_u32(payload.data + i + 2);
         if (name == NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS)

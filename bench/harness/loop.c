@@ -55,6 +55,11 @@ bool bench_interrupted(void)
     return interrupted != 0;
 }
 
+lapse_result bench_check_interrupted(struct lapse_error *error)
+{
+    return bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted") : lapse_ok();
+}
+
 void bench_catch_signals(void)
 {
     const struct sigaction end = {.sa_handler = on_signal}, ignore = {.sa_handler = SIG_IGN};
@@ -124,6 +129,14 @@ void bench_loop_stop(struct bench_loop *loop)
 uv_loop_t *bench_loop_uv(struct bench_loop *loop)
 {
     return &loop->uv;
+}
+
+int64_t bench_loop_cpu_ns(const struct bench_loop *loop)
+{
+    clockid_t clock;
+    struct timespec used;
+    CHECK(pthread_getcpuclockid(loop->thread, &clock) == 0 && clock_gettime(clock, &used) == 0);
+    return used.tv_sec * BENCH_NS_PER_S + used.tv_nsec;
 }
 
 void bench_loop_call(struct bench_loop *loop, void (*work)(void *arg), void *arg)

@@ -11,6 +11,11 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "base/result.h"
+
+#define BENCH_NS_PER_MS 1000000LL
+#define BENCH_NS_PER_S 1000000000LL
+
 struct bench_loop;
 
 /* Starts the thread. `name` (up to 15 characters) is shown by top and perf. */
@@ -22,6 +27,8 @@ void bench_loop_stop(struct bench_loop *loop);
 uv_loop_t *bench_loop_uv(struct bench_loop *loop);
 /* Runs work(arg) on the loop's thread, and waits for it. Call it from any other thread. */
 void bench_loop_call(struct bench_loop *loop, void (*work)(void *arg), void *arg);
+/* Returns the CPU time that the loop's thread has used. Any thread may call it. */
+int64_t bench_loop_cpu_ns(const struct bench_loop *loop);
 
 /* Returns CLOCK_MONOTONIC in nanoseconds. All measurements use this clock. */
 int64_t bench_now_ns(void);
@@ -39,6 +46,8 @@ bool bench_gate_wait(struct bench_gate *gate, uint32_t timeout_ms);
 
 /* Returns true after SIGINT or SIGTERM. Scenarios then stop, and report their results as partial. */
 bool bench_interrupted(void);
+/* Returns CANCELLED if bench_interrupted() is true. */
+lapse_result bench_check_interrupted(struct lapse_error *error) LAPSE_MUST_USE;
 void bench_catch_signals(void);
 /* Sleeps for `ms`. Returns early if a signal interrupts the sleep, and immediately if bench_interrupted() is true. */
 void bench_pause_ms(uint32_t ms);

@@ -53,21 +53,20 @@ bool process_find(const char *program, char path[PROCESS_PATH_SIZE])
     return false;
 }
 
-bool process_find_lapse(char path[PROCESS_PATH_SIZE])
+bool process_find_own(const char *directory, const char *program, char path[PROCESS_PATH_SIZE])
 {
-    char self[PROCESS_PATH_SIZE - 32];
-    ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
-    self[n > 0 ? n : 0] = '\0';
-    char *slash = strrchr(self, '/');
-    if (slash != NULL)
-        *slash = '\0';
-    snprintf(path, PROCESS_PATH_SIZE, "%s/../client/lapse", self);
-    return access(path, X_OK) == 0 || process_find("lapse", path);
+    char self[PROCESS_PATH_SIZE], sibling[PROCESS_PATH_SIZE];
+    const ssize_t n = readlink("/proc/self/exe", self, sizeof self);
+    const char *slash = n > 0 ? memrchr(self, '/', (size_t)n) : NULL;
+    snprintf(sibling, sizeof sibling, "../%s/%s", directory, program);
+    return (slash != NULL && (is_program(self, (size_t)(slash - self), sibling, path) ||
+                              is_program(self, (size_t)(slash - self), program, path))) ||
+           process_find(program, path);
 }
 
 /* --- starting ----------------------------------------------------------------------------------------------------- */
 
-/* Runs in the child after fork(), so it may call only functions that are safe there. */
+/* Runs in the child after fork() or vfork(), so it may call only functions that are safe there. */
 _Noreturn static void exec_child(pid_t parent, char *const *args, int log, void (*prepare)(void *arg), void *arg)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -83,6 +82,16 @@ _Noreturn static void exec_child(pid_t parent, char *const *args, int log, void 
     _exit(127);
 }
 
+/* Returns the child's process ID, or -1. It avoids fork() if possible, because copying the page tables would stall the
+ * clients that are being measured. */
+static pid_t spawn_child(char *const *args, int log, void (*prepare)(void *arg), void *arg)
+{
+    const pid_t parent = getpid(), pid = prepare == NULL ? vfork() : fork();
+    if (pid == 0)
+        exec_child(parent, args, log, prepare, arg);
+    return pid;
+}
+
 lapse_result process_start(struct process *process, char *const *args, void (*prepare)(void *arg), void *arg,
                            struct lapse_error *error)
 {
@@ -90,9 +99,7 @@ lapse_result process_start(struct process *process, char *const *args, void (*pr
     int log = open(process->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (log < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s", process->log, strerror(errno));
-    pid_t parent = getpid(), pid = fork();
-    if (pid == 0)
-        exec_child(parent, args, log, prepare, arg);
+    const pid_t pid = spawn_child(args, log, prepare, arg);
     int failed = pid < 0 ? errno : 0;
     close(log);
     if (failed != 0)
@@ -257,6 +264,16 @@ lapse_result file_write(const char *directory, const char *name, struct slice te
     bool ok = file != NULL && fwrite(text.data, 1, text.len, file) == text.len;
     ok = file != NULL && fclose(file) == 0 && ok && chmod(path, 0644) == 0;
     return ok ? lapse_ok() : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s", path);
+}
+
+bool port_is_listening(uint16_t port)
+{
+    const struct sockaddr_in address = {AF_INET, htons(port), {htonl(INADDR_LOOPBACK)}};
+    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    const bool ok = fd >= 0 && connect(fd, (const struct sockaddr *)&address, sizeof address) == 0;
+    if (fd >= 0)
+        close(fd);
+    return ok;
 }
 
 static bool port_is_free(uint16_t port)

@@ -24,8 +24,8 @@ bool process_find(const char *program, char path[PROCESS_PATH_SIZE]);
  * path. `prepare` may be NULL; it runs in the child between fork and exec, where few functions are safe. */
 lapse_result process_start(struct process *process, char *const *args, void (*prepare)(void *arg), void *arg,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Finds the `lapse` command of this build, or else the installed one. */
-bool process_find_lapse(char path[PROCESS_PATH_SIZE]);
+/* Finds a program of Lapse: in `directory` of this build, next to this program, or as process_find does. */
+bool process_find_own(const char *directory, const char *program, char path[PROCESS_PATH_SIZE]);
 /* Waits until the process exits. Returns UNAVAILABLE, with the end of the log, unless its exit code is 0. */
 lapse_result process_wait(struct process *process, struct lapse_error *error) LAPSE_MUST_USE;
 /* Starts the process, and waits as process_wait does. */
@@ -51,6 +51,8 @@ void directory_remove(const char *path);
 /* Writes a world-readable file in `directory`. */
 lapse_result file_write(const char *directory, const char *name, struct slice text,
                         struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns whether a connection to this TCP port on loopback succeeds. */
+bool port_is_listening(uint16_t port);
 /* Finds `n` free TCP ports on loopback, below the ephemeral port range. */
 lapse_result ports_find(uint16_t *ports, uint32_t n, struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -48,7 +48,8 @@ lapse_result system_make_items(struct system *system, struct bench_loop *loop, u
     struct writer_pool_write *writes = mem_calloc(PIECE, sizeof *writes);
     for (uint32_t done = 0; done < n && lapse_is_ok(result); done += PIECE) {
         uint32_t piece = n - done < PIECE ? n - done : PIECE;
-        progress("creating items", done, n);
+        if (n > PIECE)
+            progress("creating items", done, n);
         for (uint32_t i = 0; i < piece; i++)
             writes[i] =
                 (struct writer_pool_write){.item = first + done + i, .verb = WRITER_POOL_MAKE, .ttl_ms = ttl_ms};

@@ -1,4 +1,4 @@
-/* A system under test: a cluster of one kind (Lapse, etcd, Redis, NATS, Vault), as scenarios see it. Every scenario
+/* A system under test: a cluster of one kind (Lapse, etcd, Redis, NATS), as scenarios see it. Every scenario
  * runs the same code on all kinds.
  *
  * - An *item* is a numbered record whose end must reach other clients: a grant that is revoked or expires, or a key
@@ -17,6 +17,8 @@
 #ifndef LAPSE_BENCH_HARNESS_SYSTEM_H
 #define LAPSE_BENCH_HARNESS_SYSTEM_H
 
+#include <stdatomic.h>
+
 #include "base/result.h"
 #include "bench/harness/loop.h"
 #include "bench/harness/process.h"
@@ -24,10 +26,8 @@
 #define SYSTEM_NODES_MAX 7
 
 enum system_can {
-    SYSTEM_CAN_EXPIRE = 1,    /* Items (grants or keys) can have their own deadline. */
-    SYSTEM_CAN_FAIL_OVER = 2, /* Writes resume automatically after the leader dies. */
-    SYSTEM_CAN_WATCH = 4,
-    SYSTEM_CAN_PARTITION = 8 /* system_kind.cut is supported. */
+    SYSTEM_CAN_EXPIRE = 1,   /* Items (grants or keys) can have their own deadline. */
+    SYSTEM_CAN_FAIL_OVER = 2 /* Writes resume automatically after the leader dies. */
 };
 
 struct system_kind;
@@ -49,18 +49,18 @@ struct system {
     char version[64]; /* For example "3.4.23". */
     char flags[512];  /* The flags with which a node was started, for the report. */
     const char *tuning;
-    const char *note; /* A remark that each report about this system includes; may be NULL. */
     /* Items from this number on cause no events at watchers, if the system supports that; 0 if all items are watched.
      * Set it before use. */
     uint32_t quiet_from;
     /* Counts of rate-limited calls, which only some systems report. The writers' loop owns them while it runs. */
     struct system_limited limited;
     int64_t ready_ns; /* bench_now_ns at which the last restarted node accepted calls again; 0 if unknown. */
+    /* How often a watcher has left its node because of its own timeout. */
+    atomic_uint watcher_timeouts;
 };
 
 struct system_writer; /* Each system's implementation defines these types. */
 struct system_watcher;
-struct system_subscriber;
 
 struct system_options {
     uint32_t nodes;        /* Number of nodes, from 1 to SYSTEM_NODES_MAX. */
@@ -72,6 +72,7 @@ struct system_options {
     /* Lapse with endpoints: directory with ca.pem, operator.pem, operator.key, ...; otherwise NULL. */
     const char *credentials;
     const char *metrics; /* Lapse with endpoints: each node's HTTP address, in the same order; may be NULL. */
+    bool has_relay;      /* Lapse without endpoints: connect the nodes through a relay (bench/lapse/relay.h). */
     bool keep;           /* Keep the directory at the end, and print its path. */
 };
 
@@ -87,11 +88,8 @@ struct system_kind {
     const char *package;        /* The package to install if the system is missing, for example "etcd-server". */
     const char *const *tunings; /* Names of the configuration variants, terminated by NULL. The first is "default". */
     unsigned can;               /* Bits of enum system_can. */
-    /* The system supports only the scenario `failover`, on a cluster that the benchmark starts. */
-    bool is_failover_only;
-    uint32_t rate_max;   /* Maximum revocations per second in `failover`; 0: no limit. */
-    int64_t ttl_ms_min;  /* The shortest supported TTL; 0 if there is no minimum. */
-    int64_t ttl_ms_step; /* A TTL must be a multiple of this value; 0 if any TTL is allowed. */
+    int64_t ttl_ms_min;         /* The shortest supported TTL; 0 if there is no minimum. */
+    int64_t ttl_ms_step;        /* A TTL must be a multiple of this value; 0 if any TTL is allowed. */
 
     /* Returns true if the system's programs and libraries are installed. */
     bool (*is_installed)(void);
@@ -104,9 +102,6 @@ struct system_kind {
     lapse_result (*leader)(struct system *system, uint32_t *node, struct lapse_error *error);
     /* Starts a killed node on its data and ports and waits until it has caught up. */
     lapse_result (*restart)(struct system *system, uint32_t node, struct lapse_error *error);
-    /* With SYSTEM_CAN_PARTITION: partitions the node from the other nodes in both directions, or reconnects it. Clients
-     * can still reach the node. */
-    lapse_result (*cut)(struct system *system, uint32_t node, bool cut, struct lapse_error *error);
     /* Reads a metric that a scenario reports; may be NULL. Returns NOT_FOUND for an unknown name.
      *
      * - "elections": the term or epoch, which each new leader increments.
@@ -135,12 +130,6 @@ struct system_kind {
                                   system_gone gone, void *args, size_t size, struct system_watcher **watchers,
                                   struct lapse_error *error);
     void (*watchers_close)(struct system_watcher *watchers);
-
-    /* Opens one watcher that starts at `node`, and moves to another node without losing events when that node fails. It
-     * calls `gone` on any thread. NULL if the watchers of watchers_open already fail over in this way. */
-    lapse_result (*subscriber_open)(struct system *system, uint32_t node, system_gone gone, void *arg,
-                                    struct system_subscriber **subscriber, struct lapse_error *error);
-    void (*subscriber_close)(struct system_subscriber *subscriber);
 };
 
 /* All systems that can be measured, terminated by NULL, with Lapse first. A system whose client library was missing at

@@ -15,20 +15,12 @@ struct receipt_log {
     _Atomic int64_t *at_ns; /* Arrival time of each item's event, indexed by item; 0 if no event has arrived. */
 };
 
-struct node_watchers {
-    struct system_watcher *watchers;
-    /* A subscriber that fails over by itself, which is used instead of `watchers` if it is set. */
-    struct system_subscriber *subscriber;
-    bool is_open, awaited;
-};
-
 struct watcher_times {
     struct system *system;
     struct bench_loop *loop;
     uint32_t per_node, n_items, n_watchers;
-    struct node_watchers by_node[SYSTEM_NODES_MAX];
-    struct receipt_log receipt_log[WATCHERS_MAX]; /* The watchers of node 1 come first. */
-    bool has_subscribers;
+    struct system_watcher *by_node[SYSTEM_NODES_MAX]; /* NULL for a node that is left out. */
+    struct receipt_log receipt_log[WATCHERS_MAX];     /* The watchers of node 1 come first. */
     _Atomic uint64_t events;
 };
 
@@ -44,36 +36,21 @@ static void on_gone(void *arg, uint32_t item)
 lapse_result watcher_times_take_in(struct watcher_times *times, uint32_t node, struct lapse_error *error)
 {
     struct system *system = times->system;
-    struct node_watchers *node_watchers = &times->by_node[node - 1];
     struct receipt_log *receipt_log = &times->receipt_log[(node - 1) * times->per_node];
-    CHECK(!node_watchers->is_open);
-    lapse_result result =
-        times->has_subscribers
-            ? system->kind->subscriber_open(system, node, on_gone, receipt_log, &node_watchers->subscriber, error)
-            : system->kind->watchers_open(system, times->loop, times->per_node, node, on_gone, receipt_log,
-                                          sizeof *receipt_log, &node_watchers->watchers, error);
-    node_watchers->is_open = node_watchers->awaited = lapse_is_ok(result);
-    return result;
+    CHECK(times->by_node[node - 1] == NULL);
+    return system->kind->watchers_open(system, times->loop, times->per_node, node, on_gone, receipt_log,
+                                       sizeof *receipt_log, &times->by_node[node - 1], error);
 }
 
 void watcher_times_leave_out(struct watcher_times *times, uint32_t node)
 {
-    struct node_watchers *node_watchers = &times->by_node[node - 1];
-    if (node_watchers->watchers != NULL)
-        times->system->kind->watchers_close(node_watchers->watchers);
-    if (node_watchers->subscriber != NULL)
-        times->system->kind->subscriber_close(node_watchers->subscriber);
-    *node_watchers = (struct node_watchers){0};
+    if (times->by_node[node - 1] != NULL)
+        times->system->kind->watchers_close(times->by_node[node - 1]);
+    times->by_node[node - 1] = NULL;
 }
 
-void watcher_times_await(struct watcher_times *times, uint32_t node, bool awaited)
-{
-    struct node_watchers *node_watchers = &times->by_node[node - 1];
-    node_watchers->awaited = awaited && node_watchers->is_open;
-}
-
-static lapse_result open_all(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
-                             bool has_subscribers, struct watcher_times **out, struct lapse_error *error)
+lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
+                                struct watcher_times **out, struct lapse_error *error)
 {
     struct watcher_times *times = mem_calloc(1, sizeof *times);
     lapse_result result = lapse_ok();
@@ -82,7 +59,6 @@ static lapse_result open_all(struct system *system, struct bench_loop *loop, uin
     times->loop = loop;
     times->per_node = per_node;
     times->n_items = n_items;
-    times->has_subscribers = has_subscribers;
     times->n_watchers = system->n_nodes * per_node;
     for (uint32_t i = 0; i < times->n_watchers; i++)
         times->receipt_log[i] = (struct receipt_log){times, mem_calloc(n_items, sizeof(int64_t))};
@@ -93,18 +69,6 @@ static lapse_result open_all(struct system *system, struct bench_loop *loop, uin
     else
         watcher_times_close(times);
     return result;
-}
-
-lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
-                                struct watcher_times **times, struct lapse_error *error)
-{
-    return open_all(system, loop, per_node, n_items, false, times, error);
-}
-
-lapse_result watcher_times_subscribe(struct system *system, struct bench_loop *loop, uint32_t n_items,
-                                     struct watcher_times **times, struct lapse_error *error)
-{
-    return open_all(system, loop, 1, n_items, system->kind->subscriber_open != NULL, times, error);
 }
 
 void watcher_times_close(struct watcher_times *times)
@@ -128,7 +92,7 @@ struct missing_count {
 
 static bool is_awaited(const struct watcher_times *times, uint32_t watcher)
 {
-    return times->by_node[watcher / times->per_node].awaited;
+    return times->by_node[watcher / times->per_node] != NULL;
 }
 
 static void count_missing(void *arg)

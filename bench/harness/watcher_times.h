@@ -11,10 +11,6 @@ struct watcher_times;
 /* Opens `per_node` watchers at every node, for items 0 to n_items - 1. n_nodes * per_node must be at most 64. */
 lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
                                 struct watcher_times **times, struct lapse_error *error) LAPSE_MUST_USE;
-/* Like watcher_times_open, with one subscriber at every node. A subscriber moves to another node when its node
- * fails. */
-lapse_result watcher_times_subscribe(struct system *system, struct bench_loop *loop, uint32_t n_items,
-                                     struct watcher_times **times, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts NULL. */
 void watcher_times_close(struct watcher_times *times);
 
@@ -23,8 +19,6 @@ void watcher_times_close(struct watcher_times *times);
 void watcher_times_leave_out(struct watcher_times *times, uint32_t node);
 lapse_result watcher_times_take_in(struct watcher_times *times, uint32_t node,
                                    struct lapse_error *error) LAPSE_MUST_USE;
-/* Sets whether the watchers of `node` are awaited. They stay open in either case. */
-void watcher_times_await(struct watcher_times *times, uint32_t node, bool awaited);
 
 /* Waits until every awaited watcher has received all items [first, first + n). Stops early if no event arrives for
  * `timeout_ms`, or on a signal. Sets `*missing` to the number of missing (watcher, item) pairs. */

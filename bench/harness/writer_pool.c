@@ -9,6 +9,8 @@
 
 /* Time that a node has to respond before the write is also sent to the next node. */
 #define HEDGE_NS (100 * 1000000LL)
+/* The same time if the pool resends. It is half of the shortest election timeout that is measured. */
+#define RESEND_NS (25 * 1000000LL)
 #define TICK_MS 10
 #define POLL_MS 5
 /* Interval at which a waiting scenario checks that the nodes are still running. */
@@ -182,7 +184,7 @@ static void on_done(void *arg, const struct lapse_error *error)
 
 static int64_t retry_interval_ns(const struct operation *operation, int64_t now_ns)
 {
-    int64_t least_ns = operation->n_open == 0 ? 0 : HEDGE_NS;
+    int64_t least_ns = operation->n_open == 0 ? 0 : operation->pool->resends ? RESEND_NS : HEDGE_NS;
     return operation->pool->resends ? max_i64(least_ns, (now_ns - operation->write->sent_ns) / 10) : least_ns;
 }
 

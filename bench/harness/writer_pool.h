@@ -24,8 +24,8 @@ struct writer_pool_write {
     int64_t due_ns;
     /* Time of the first attempt; 0 if not sent. */
     int64_t sent_ns;
-    /* Time of the acknowledgement; 0 if not acknowledged. */
-    int64_t acked_ns;
+    /* Time of the acknowledgement; 0 if not acknowledged. Any thread may read it at any time. */
+    _Atomic int64_t acked_ns;
 };
 
 struct writer_pool;
@@ -41,7 +41,7 @@ void writer_pool_close(struct writer_pool *pool);
 void writer_pool_stay_at(struct writer_pool *pool, uint32_t node);
 /* From now on a write is retried only at the node where it started. Call it only between sets of writes. */
 void writer_pool_pin(struct writer_pool *pool);
-/* From now on a write is sent again while earlier attempts are unanswered: after 100 ms, and later after a tenth of its
+/* From now on a write is sent again while earlier attempts are unanswered: after 25 ms, and later after a tenth of its
  * age. If a failed leader has lost a request, the measurement then does not include a client's timeout. Call it only
  * between sets of writes. */
 void writer_pool_resend(struct writer_pool *pool);

@@ -55,8 +55,9 @@ static void stop_cluster(struct system *system)
     for (uint32_t i = 0; i < system->n_nodes; i++) {
         lapse_client_free(cluster->endpoint_clients[i]);
         process_kill(&system->nodes[i]);
+        slow_disk_free(cluster->disks[i]);
     }
-    partition_free(cluster->partition);
+    relay_free(cluster->relay);
     if (cluster->keep && system->dir[0] != '\0')
         fprintf(stderr, "kept: %s\n", system->dir);
     else
@@ -82,17 +83,25 @@ static void file_name(char out[PROCESS_PATH_SIZE], const char *directory, const 
     CHECK(n > 0 && n < PROCESS_PATH_SIZE);
 }
 
-void cluster_user(const struct system *system, const char *name, uint32_t node, struct cluster_user *user)
+/* Lists the endpoint of `node`, or of all nodes if it is 0, for a client at `distance`. */
+static void list_endpoints(const struct cluster *cluster, uint32_t node, uint32_t distance, struct cluster_user *user)
 {
-    const struct cluster *cluster = (const struct cluster *)system;
-    *user = (struct cluster_user){0};
-    for (uint32_t i = 0; i < system->n_nodes; i++) {
+    CHECK(distance == 0 || cluster->relay != NULL);
+    user->endpoints[0] = '\0';
+    for (uint32_t i = 0; i < cluster->system.n_nodes; i++) {
         size_t len = strlen(user->endpoints);
         bool is_ipv6 = strchr(cluster->host[i], ':') != NULL;
         if (node == 0 || node == i + 1)
             snprintf(user->endpoints + len, sizeof user->endpoints - len, "%s%s%s%s:%u", len == 0 ? "" : ",",
-                     is_ipv6 ? "[" : "", cluster->host[i], is_ipv6 ? "]" : "", cluster->client_port[i]);
+                     is_ipv6 ? "[" : "", cluster->host[i], is_ipv6 ? "]" : "",
+                     distance == 0 ? cluster->client_port[i] : cluster->distant_port[i][distance]);
     }
+}
+
+void cluster_user(const struct system *system, const char *name, uint32_t node, struct cluster_user *user)
+{
+    const struct cluster *cluster = (const struct cluster *)system;
+    list_endpoints(cluster, node, 0, user);
     file_name(user->certificate, cluster->pki, name, "pem");
     file_name(user->key, cluster->pki, name, "key");
     file_name(user->ca_file, cluster->pki, "ca", "pem");
@@ -102,6 +111,28 @@ void cluster_user(const struct system *system, const char *name, uint32_t node, 
                                                   .ca_file = user->ca_file,
                                                   .backoff_max_ms = 100,
                                                   .fixed_endpoints = node != 0};
+}
+
+void cluster_distant_user(const struct system *system, const char *name, uint32_t distance, struct cluster_user *user)
+{
+    cluster_user(system, name, 0, user);
+    list_endpoints((const struct cluster *)system, 0, distance, user);
+    user->options.backoff_max_ms = 0;
+    /* The addresses that the nodes advertise would bypass the relay. */
+    user->options.fixed_endpoints = distance > 0;
+}
+
+bool cluster_is_endpoint_of(const struct system *system, const char *endpoint, uint32_t node, uint32_t distance)
+{
+    struct cluster_user user;
+    list_endpoints((const struct cluster *)system, node, distance, &user);
+    return strcmp(user.endpoints, endpoint) == 0;
+}
+
+const char *cluster_revoker_name(const struct system *system, uint32_t i)
+{
+    static const char *const writers[CLUSTER_WRITERS] = {"writer1", "writer2", "writer3"};
+    return ((const struct cluster *)system)->is_ours ? writers[i % CLUSTER_WRITERS] : "operator";
 }
 
 static lapse_result identity_load(struct cluster *cluster, const char *name, struct ssl_ctx_st **tls,
@@ -116,11 +147,8 @@ static lapse_result writers_load(struct cluster *cluster, struct lapse_error *er
 {
     lapse_result result = lapse_ok();
     cluster->writers[0] = cluster->tls[CLUSTER_REQUESTER];
-    for (uint32_t i = 1; i < CLUSTER_WRITERS && lapse_is_ok(result); i++) {
-        char name[sizeof "writer" + 10];
-        (void)snprintf(name, sizeof name, "writer%u", i + 1);
-        result = identity_load(cluster, name, &cluster->writers[i], error);
-    }
+    for (uint32_t i = 1; i < CLUSTER_WRITERS && lapse_is_ok(result); i++)
+        result = identity_load(cluster, cluster_revoker_name(&cluster->system, i), &cluster->writers[i], error);
     return result;
 }
 
@@ -236,12 +264,24 @@ static lapse_result catch_up(struct cluster *cluster, struct lapse_client *clien
     return result;
 }
 
+/* Opens the relay's ports as soon as the node listens. Until then, connections must be refused and not reset. */
+static lapse_result reopen_relay(struct cluster *cluster, uint32_t node, struct lapse_error *error)
+{
+    struct cluster_wait wait = cluster_wait_begin("a restarted node to listen");
+    lapse_result result = lapse_ok();
+    while (lapse_is_ok(result) && !port_is_listening(cluster->peer_port[node - 1]))
+        result = cluster_wait_more(cluster, &wait, error);
+    return lapse_is_ok(result) ? relay_listen(cluster->relay, node, error) : result;
+}
+
 static lapse_result restart_node(struct system *system, uint32_t node, struct lapse_error *error)
 {
     struct cluster *cluster = cluster_of(system);
     struct lapse_client *client = NULL;
     system->ready_ns = 0;
     lapse_result result = cluster_node_start(cluster, node, error);
+    if (lapse_is_ok(result) && cluster->relay != NULL)
+        result = reopen_relay(cluster, node, error);
     if (lapse_is_ok(result))
         result = cluster_client(cluster, "operator", node, &client, error);
     if (lapse_is_ok(result))
@@ -250,22 +290,49 @@ static lapse_result restart_node(struct system *system, uint32_t node, struct la
     return result;
 }
 
-static lapse_result cut_node(struct system *system, uint32_t node, bool is_cut, struct lapse_error *error)
+lapse_result cluster_read_status(struct system *system, struct lapse_cluster_status *status, struct lapse_error *error)
 {
-    struct cluster *cluster = cluster_of(system);
-    if (cluster->partition == NULL)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "this cluster does not support network partitions");
-    return partition_cut(cluster->partition, node, is_cut, error);
+    return lapse_cluster_status(cluster_of(system)->admin, NULL, CLUSTER_CALL_MS, status, error);
+}
+
+/* The term is part of the status, so it is also available from a running cluster without --metrics. */
+static lapse_result read_metric(struct system *system, uint32_t node, const char *name, double *value,
+                                struct lapse_error *error)
+{
+    struct lapse_cluster_status status = {0};
+    if (strcmp(name, "elections") != 0)
+        return cluster_metric(system, node, name, value, error);
+    const lapse_result result =
+        lapse_cluster_status(cluster_of(system)->endpoint_clients[node - 1], NULL, CLUSTER_CALL_MS, &status, error);
+    if (lapse_is_ok(result))
+        *value = (double)status.term;
+    lapse_cluster_status_free(&status);
+    return result;
+}
+
+struct relay *cluster_relay(struct system *system)
+{
+    return cluster_of(system)->relay;
+}
+
+void cluster_refuse_connections(struct system *system, uint32_t node)
+{
+    relay_refuse(cluster_relay(system), node);
+}
+
+void cluster_intercept_syncs(struct system *system)
+{
+    cluster_of(system)->intercepts_syncs = true;
+}
+
+void cluster_delay_syncs(struct system *system, uint32_t ms)
+{
+    cluster_of(system)->sync_delay_ms = ms;
 }
 
 void cluster_set_wait(struct system *system, enum lapse_wait wait)
 {
     cluster_of(system)->wait = wait;
-}
-
-void cluster_set_waiting_calls(struct system *system, uint32_t n)
-{
-    cluster_of(system)->waiting_calls = n;
 }
 
 static const char *const tunings[] = {"default", NULL};
@@ -274,14 +341,13 @@ const struct system_kind kind_lapse = {
     .name = "lapse",
     .package = "lapsed (--program FILE)",
     .tunings = tunings,
-    .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH | SYSTEM_CAN_PARTITION,
+    .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_FAIL_OVER,
     .is_installed = is_installed,
     .start = start_cluster,
     .stop = stop_cluster,
     .leader = wait_for_leader,
     .restart = restart_node,
-    .cut = cut_node,
-    .metric = cluster_metric,
+    .metric = read_metric,
     .reserve = cluster_reserve,
     .writer_open = cluster_writer_open,
     .writer_close = cluster_writer_close,
@@ -289,6 +355,4 @@ const struct system_kind kind_lapse = {
     .item_end = cluster_item_end,
     .watchers_open = cluster_watchers_open,
     .watchers_close = cluster_watchers_close,
-    .subscriber_open = cluster_subscriber_open,
-    .subscriber_close = cluster_subscriber_close,
 };

@@ -18,6 +18,7 @@
 
 #include "bench/harness/grpc_link.h"
 #include "bench/harness/system.h"
+#include "bench/lapse/relay.h"
 #include "client/rpc.h"
 
 extern const struct system_kind kind_lapse;
@@ -34,6 +35,8 @@ struct cluster_user {
  * proxy8. */
 #define CLUSTER_POINTS_EACH 4000u
 void cluster_user(const struct system *system, const char *name, uint32_t node, struct cluster_user *user);
+/* Returns the name of the user that revokes grants through client `i` of several. */
+const char *cluster_revoker_name(const struct system *system, uint32_t i);
 
 /* Buffer size for the subject, resource or action of a benchmark grant. */
 #define CLUSTER_TEXT_SIZE 64
@@ -43,14 +46,42 @@ void cluster_user(const struct system *system, const char *name, uint32_t node, 
 #define CLUSTER_LABEL "lapse-bench" /* Label key, whose value is the run's name. */
 void cluster_item_subject(uint32_t item, char subject[CLUSTER_TEXT_SIZE]);
 void cluster_item_resource(uint32_t item, char resource[CLUSTER_TEXT_SIZE]);
+/* Gives each item that is created from now on its own resource, in one of `n` groups. */
+void cluster_set_groups(struct system *system, uint32_t n);
+#define CLUSTER_GROUPS_MAX 1000u
+#define CLUSTER_GROUP_FORMAT CLUSTER_RESOURCES "group-%u/" /* Prefix of a group's resources. */
+/* Writes the resource of an item that was created after cluster_set_groups. Its group is its number modulo `n`. */
+void cluster_group_resource(const struct system *system, uint32_t item, char resource[CLUSTER_TEXT_SIZE]);
 /* Returns the ID (a ULID) of the item's grant, or "" if it was not created. Any thread may call it after item_make has
  * completed. */
 const char *cluster_item_id(const struct system *system, uint32_t item);
 
 /* Sets the level that item_end waits for. Call it only while no write is in flight. */
 void cluster_set_wait(struct system *system, enum lapse_wait wait);
-/* Gives each writer that is opened from now on enough connections for `n` concurrent revocations. */
-void cluster_set_waiting_calls(struct system *system, uint32_t n);
+/* Reads the status of any node. */
+lapse_result cluster_read_status(struct system *system, struct lapse_cluster_status *status,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+
+/* --- Distance and faults ------------------------------------------------------------------------------------------ */
+
+/* The round trip from a client to every node, for each distance. Only distance 0 is available without a relay. */
+#define CLUSTER_DISTANCES 3u
+extern const uint32_t cluster_round_trips_ms[CLUSTER_DISTANCES];
+/* Like cluster_user() for all nodes, at a distance and with the client library's default timeouts. */
+void cluster_distant_user(const struct system *system, const char *name, uint32_t distance, struct cluster_user *user);
+/* Returns whether `endpoint` is the address at which a client at this distance reaches the node. */
+bool cluster_is_endpoint_of(const struct system *system, const char *endpoint, uint32_t node, uint32_t distance);
+
+/* Returns the cluster's relay, or NULL if it was started without system_options.has_relay. */
+struct relay *cluster_relay(struct system *system);
+/* Makes the relay refuse connections to a node that is about to exit, until the node is restarted. */
+void cluster_refuse_connections(struct system *system, uint32_t node);
+/* Makes `node` the leader. */
+lapse_result cluster_transfer_leadership(struct system *system, uint32_t node,
+                                         struct lapse_error *error) LAPSE_MUST_USE;
+/* cluster_delay_syncs delays each sync of the nodes that were started after cluster_intercept_syncs. */
+void cluster_intercept_syncs(struct system *system);
+void cluster_delay_syncs(struct system *system, uint32_t ms);
 
 /* How long a new cluster must run before a failover is measured. Followers use their shortest timeout for a silent
  * leader only after they have run for a minute. */

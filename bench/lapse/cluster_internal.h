@@ -3,7 +3,7 @@
 #define LAPSE_BENCH_LAPSE_CLUSTER_INTERNAL_H
 
 #include "bench/lapse/cluster.h"
-#include "bench/lapse/partition.h"
+#include "bench/lapse/slow_disk.h"
 
 #define CLUSTER_ITEMS_CHUNK 65536u
 #define CLUSTER_CHUNKS_MAX 128u
@@ -25,9 +25,15 @@ struct cluster {
     char pki[PROCESS_PATH_SIZE]; /* Directory of the certificates. */
     char *const *flags;          /* The caller's flags for every node. */
     bool keep, is_ours;          /* `is_ours`: the benchmark started the cluster. */
-    struct partition *partition; /* The network namespaces in which the nodes run; NULL if the nodes use loopback. */
+    struct relay *relay;         /* NULL if clients and nodes connect directly. */
+    /* With `intercepts_syncs`, each node that starts gets a slow disk, whose delay is `sync_delay_ms`. */
+    bool intercepts_syncs;
+    atomic_uint sync_delay_ms;
+    struct slow_disk *disks[SYSTEM_NODES_MAX];
     char host[SYSTEM_NODES_MAX][48];
     uint16_t client_port[SYSTEM_NODES_MAX], peer_port[SYSTEM_NODES_MAX], http_port[SYSTEM_NODES_MAX];
+    /* The port at which the other nodes reach a node, and the relay's port for each distance above 0. */
+    uint16_t member_port[SYSTEM_NODES_MAX], distant_port[SYSTEM_NODES_MAX][CLUSTER_DISTANCES];
     /* The nodes' HTTP addresses. For a running cluster, they are set only with --metrics. */
     struct socket_target http[SYSTEM_NODES_MAX];
     struct lapse_client *admin;
@@ -39,7 +45,7 @@ struct cluster {
     struct ssl_ctx_st *writers[CLUSTER_WRITERS];
     char run[9]; /* The run's name, used in tickets and request IDs. */
     enum lapse_wait wait;
-    uint32_t waiting_calls;
+    uint32_t groups;  /* See cluster_set_groups; 0 if the items share resources. */
     uint32_t item_ms; /* Maximum duration of an item in a running cluster. */
     uint32_t n_items;
     cluster_id *ids[CLUSTER_CHUNKS_MAX];
@@ -73,23 +79,6 @@ lapse_result cluster_client(struct cluster *cluster, const char *user, uint32_t 
                             struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result cluster_set_up(struct cluster *cluster, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Like cluster_user() for all nodes, with the client library's default timeouts. */
-void cluster_default_client(const struct cluster *cluster, const char *name, struct cluster_user *user);
-/* Returns the node, from 1, at an endpoint that a client of cluster_user() reports. */
-uint32_t cluster_node_at(const struct cluster *cluster, const char *endpoint);
-/* The attempts to connect a client to a given node. A client selects its node at random, so it is restarted until it
- * has reached the intended node. */
-struct cluster_placement {
-    uint32_t attempts;
-    /* Set when the intended node of a running cluster cannot be reached, for example because it is distant or down. Any
-     * node is accepted then. */
-    bool accepts_any_node;
-};
-/* Counts a failed attempt to reach the intended node. Fails after too many attempts on a cluster that the benchmark
- * started. */
-lapse_result cluster_placement_retry(struct cluster *cluster, struct cluster_placement *placement, const char *what,
-                                     struct lapse_error *error) LAPSE_MUST_USE;
-
 /* cluster_metrics.c */
 static inline bool cluster_has_metrics(const struct cluster *cluster)
 {
@@ -121,10 +110,5 @@ lapse_result cluster_watchers_open(struct system *system, struct bench_loop *loo
                                    system_gone gone, void *args, size_t size, struct system_watcher **watchers,
                                    struct lapse_error *error);
 void cluster_watchers_close(struct system_watcher *watchers);
-
-/* cluster_subscriber.c */
-lapse_result cluster_subscriber_open(struct system *system, uint32_t node, system_gone gone, void *arg,
-                                     struct system_subscriber **subscriber, struct lapse_error *error);
-void cluster_subscriber_close(struct system_subscriber *subscriber);
 
 #endif

@@ -53,6 +53,17 @@ void cluster_item_resource(uint32_t item, char resource[CLUSTER_TEXT_SIZE])
     snprintf(resource, CLUSTER_TEXT_SIZE, CLUSTER_RESOURCES "table-%u", item % RESOURCES);
 }
 
+void cluster_set_groups(struct system *system, uint32_t n)
+{
+    cluster_of(system)->groups = n;
+}
+
+void cluster_group_resource(const struct system *system, uint32_t item, char resource[CLUSTER_TEXT_SIZE])
+{
+    snprintf(resource, CLUSTER_TEXT_SIZE, CLUSTER_GROUP_FORMAT "item-%u",
+             item % ((const struct cluster *)system)->groups, item);
+}
+
 void cluster_ticket(const struct cluster *cluster, uint32_t item, char ticket[CLUSTER_TEXT_SIZE])
 {
     snprintf(ticket, CLUSTER_TEXT_SIZE, "%s-%" PRIu32, cluster->run, item);

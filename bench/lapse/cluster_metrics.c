@@ -13,12 +13,6 @@
 #define ANSWER_MAX (1024u * 1024)
 #define TIMEOUT_S 5
 
-static const struct {
-    const char *alias, *name;
-} names[] = {{"elections", "lapse_raft_term"},
-             {"accounted_bytes", "lapse_store_bytes"},
-             {"hints", "lapse_failover_hints_total"}};
-
 /* Fails with errno. EINPROGRESS and EAGAIN mean that TIMEOUT_S has expired. */
 static lapse_result fail_unavailable(struct lapse_error *error)
 {
@@ -92,10 +86,7 @@ static bool find_named_metric(const char *text, const char *name, double *value)
 {
     if (strcmp(name, "loop_us_max") == 0)
         return find_longest(text, "lapse_core_loop_seconds", value);
-    for (size_t i = 0; i < ARRAY_LEN(names); i++)
-        if (strcmp(name, names[i].alias) == 0)
-            name = names[i].name;
-    return metric_find(text, name, value);
+    return metric_find(text, strcmp(name, "accounted_bytes") == 0 ? "lapse_store_bytes" : name, value);
 }
 
 lapse_result cluster_metrics_page(struct cluster *cluster, uint32_t node, struct buf *page, struct lapse_error *error)

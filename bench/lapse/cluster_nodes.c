@@ -46,23 +46,11 @@ static void format_checked(char *out, size_t size, const char *text, ...)
 
 static lapse_result program_find(struct cluster *cluster, const char *given, struct lapse_error *error)
 {
-    char self[PROCESS_PATH_SIZE - 32];
-    if (given != NULL) {
-        if (!slice_to_cstr(slice_str(given), cluster->program, sizeof cluster->program))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the path of lapsed is too long");
-    } else {
-        ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
-        self[n > 0 ? n : 0] = '\0';
-        char *slash = strrchr(self, '/');
-        if (slash != NULL)
-            *slash = '\0';
-        format_checked(cluster->program, sizeof cluster->program, "%s/../node/lapsed", self);
-        if (access(cluster->program, X_OK) != 0 && process_find("lapsed", cluster->program))
-            return lapse_ok();
-    }
-    if (access(cluster->program, X_OK) != 0)
+    if (given != NULL && !slice_to_cstr(slice_str(given), cluster->program, sizeof cluster->program))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the path of lapsed is too long");
+    if (given != NULL ? access(given, X_OK) != 0 : !process_find_own("node", "lapsed", cluster->program))
         return lapse_fail(error, LAPSE_NOT_FOUND, "program %s not found: build it, or specify it with --program",
-                          cluster->program);
+                          given != NULL ? given : "lapsed");
     return lapse_ok();
 }
 
@@ -82,27 +70,46 @@ static lapse_result issue_certificates(struct cluster *cluster, struct lapse_err
     return result;
 }
 
+const uint32_t cluster_round_trips_ms[CLUSTER_DISTANCES] = {0, 20, 80};
+
+/* Starts a relay with one route to each node's peer port, and one to its client port for each distance above 0. */
+static lapse_result start_relay(struct cluster *cluster, struct lapse_error *error)
+{
+    const uint32_t n_nodes = cluster->system.n_nodes;
+    struct relay_route routes[SYSTEM_NODES_MAX * CLUSTER_DISTANCES];
+    uint16_t ports[ARRAY_LEN(routes)];
+    size_t n = 0;
+    lapse_result result = ports_find(ports, n_nodes * CLUSTER_DISTANCES, error);
+    if (!lapse_is_ok(result))
+        return result;
+    for (uint32_t i = 0; i < n_nodes; i++) {
+        cluster->member_port[i] = ports[n];
+        routes[n++] = (struct relay_route){i + 1, cluster->member_port[i], cluster->peer_port[i], 0, true};
+        for (uint32_t distance = 1; distance < CLUSTER_DISTANCES; distance++, n++) {
+            cluster->distant_port[i][distance] = ports[n];
+            routes[n] =
+                (struct relay_route){i + 1, ports[n], cluster->client_port[i], cluster_round_trips_ms[distance]};
+        }
+    }
+    cluster->relay = relay_new(routes, n);
+    for (uint32_t node = 1; node <= n_nodes && lapse_is_ok(result); node++)
+        result = relay_listen(cluster->relay, node, error);
+    return result;
+}
+
 static lapse_result assign_addresses(struct cluster *cluster, struct lapse_error *error)
 {
     struct system *system = &cluster->system;
     uint16_t ports[3 * SYSTEM_NODES_MAX];
-    char log[PROCESS_PATH_SIZE];
     lapse_result result = ports_find(ports, 3 * system->n_nodes, error);
-    if (lapse_is_ok(result) && partition_is_isolated()) {
-        format_checked(log, sizeof log, "%.200s/network.log", system->dir);
-        result = partition_new(system->n_nodes, log, &cluster->partition, error);
-    }
     for (uint32_t i = 0; i < system->n_nodes && lapse_is_ok(result); i++) {
         char http[sizeof cluster->host[0] + 16];
         struct process *process = &system->nodes[i];
         format_checked(process->name, sizeof process->name, "lapsed %u", i + 1);
         format_checked(process->log, sizeof process->log, "%.200s/node%u.log", system->dir, i + 1);
-        if (cluster->partition != NULL)
-            partition_address(i + 1, cluster->host[i], sizeof cluster->host[i]);
-        else
-            format_checked(cluster->host[i], sizeof cluster->host[i], "127.0.0.1");
+        format_checked(cluster->host[i], sizeof cluster->host[i], "127.0.0.1");
         cluster->client_port[i] = ports[3 * i];
-        cluster->peer_port[i] = ports[3 * i + 1];
+        cluster->member_port[i] = cluster->peer_port[i] = ports[3 * i + 1];
         cluster->http_port[i] = ports[3 * i + 2];
         format_checked(http, sizeof http, "%s:%u", cluster->host[i], cluster->http_port[i]);
         result = socket_target_parse(http, NULL, &cluster->http[i], error);
@@ -159,9 +166,11 @@ lapse_result cluster_node_start(struct cluster *cluster, uint32_t node, struct l
     for (char *const *flag = cluster->flags; flag != NULL && *flag != NULL && n < ARGS_MAX; flag++)
         args[n++] = *flag;
     args[n] = NULL;
-    void *node_namespace = cluster->partition == NULL ? NULL : partition_namespace(cluster->partition, node);
-    return process_start(&system->nodes[node - 1], args, node_namespace == NULL ? NULL : partition_prepare,
-                         node_namespace, error);
+    if (!cluster->intercepts_syncs)
+        return process_start(&system->nodes[node - 1], args, NULL, NULL, error);
+    slow_disk_free(cluster->disks[node - 1]);
+    cluster->disks[node - 1] = NULL;
+    return slow_disk_start(&system->nodes[node - 1], args, &cluster->sync_delay_ms, &cluster->disks[node - 1], error);
 }
 
 static lapse_result nodes_start(struct cluster *cluster, struct lapse_error *error)
@@ -171,7 +180,7 @@ static lapse_result nodes_start(struct cluster *cluster, struct lapse_error *err
     for (uint32_t i = 0; i < cluster->system.n_nodes; i++) {
         size_t len = strlen(members);
         format_checked(members + len, sizeof members - len, "%s%u=%s:%u", i == 0 ? "" : ",", i + 1, cluster->host[i],
-                       cluster->peer_port[i]);
+                       cluster->member_port[i]);
     }
     for (uint32_t node = 1; node <= cluster->system.n_nodes && lapse_is_ok(result); node++)
         result = member_init(cluster, node, members, error);
@@ -206,6 +215,8 @@ lapse_result cluster_nodes_begin(struct cluster *cluster, const struct system_op
         return result;
     format_checked(cluster->pki, sizeof cluster->pki, "%.200s/pki", cluster->system.dir);
     result = assign_addresses(cluster, error);
+    if (lapse_is_ok(result) && options->has_relay)
+        result = start_relay(cluster, error);
     if (lapse_is_ok(result))
         result = issue_certificates(cluster, error);
     return lapse_is_ok(result) ? nodes_start(cluster, error) : result;

@@ -11,12 +11,6 @@
 
 #define POLL_US 10000
 #define CALL_MS 2000
-/* Attempts, per node, to connect a client to a given node. Many are needed, because a node that was just repaired may
- * reject clients for a few seconds. */
-#define ATTEMPTS_PER_NODE 500
-/* Attempts, per node, to connect a client to a given node of a running cluster. A healthy node is missed with a
- * probability below e^-12. */
-#define ATTEMPTS_PER_RUNNING_NODE 12
 #define WRITERS "spiffe://bench.lapse/workload/writer*"
 
 struct cluster_wait cluster_wait_begin(const char *what)
@@ -46,39 +40,6 @@ lapse_result cluster_client(struct cluster *cluster, const char *user, uint32_t 
     return lapse_client_new(&as.options, client, error);
 }
 
-void cluster_default_client(const struct cluster *cluster, const char *name, struct cluster_user *user)
-{
-    cluster_user(&cluster->system, name, 0, user);
-    user->options.backoff_max_ms = 0;
-}
-
-uint32_t cluster_node_at(const struct cluster *cluster, const char *endpoint)
-{
-    struct cluster_user user;
-    for (uint32_t node = 1;; node++) {
-        CHECK(node <= cluster->system.n_nodes);
-        cluster_user(&cluster->system, "", node, &user);
-        if (strcmp(user.endpoints, endpoint) == 0)
-            return node;
-    }
-}
-
-lapse_result cluster_placement_retry(struct cluster *cluster, struct cluster_placement *placement, const char *what,
-                                     struct lapse_error *error)
-{
-    uint32_t attempts_max =
-        cluster->system.n_nodes * (cluster->is_ours ? ATTEMPTS_PER_NODE : ATTEMPTS_PER_RUNNING_NODE);
-    if (bench_interrupted())
-        return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
-    if (++placement->attempts < attempts_max)
-        return lapse_ok();
-    if (cluster->is_ours)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot connect %s to each node: gave up after %u attempts", what,
-                          attempts_max);
-    placement->accepts_any_node = true;
-    return lapse_ok();
-}
-
 /* Performs one attempt at a setup step. */
 typedef lapse_result (*cluster_step)(struct cluster *cluster, const void *arg, struct lapse_error *error);
 
@@ -99,6 +60,22 @@ static lapse_result retry_step(struct cluster *cluster, cluster_step step, const
                           : lapse_fail(error, tried.code, "%s: %s", what, refused.message);
     }
     return result;
+}
+
+static lapse_result transfer_leadership(struct cluster *cluster, const void *arg, struct lapse_error *error)
+{
+    const struct lapse_transfer_args args = {*(const uint32_t *)arg};
+    struct lapse_transfer transfer;
+    struct lapse_error failure;
+    /* A node that is not ready to lead causes various errors, all of which are temporary here. */
+    if (!lapse_is_ok(lapse_transfer_leadership(cluster->admin, &args, CALL_MS, &transfer, &failure)))
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", failure.message);
+    return lapse_ok();
+}
+
+lapse_result cluster_transfer_leadership(struct system *system, uint32_t node, struct lapse_error *error)
+{
+    return retry_step(cluster_of(system), transfer_leadership, &node, "a transfer of the leadership", error);
 }
 
 static lapse_result give_roles(struct cluster *cluster, const void *arg, struct lapse_error *error)

@@ -12,7 +12,6 @@
 #include "base/wire.h"
 #include "bench/lapse/cluster_internal.h"
 #include "client/rpc.h"
-#include "net/grpc/limits.h"
 
 #define ITEM_MS (24LL * 3600 * 1000)
 #define MESSAGE_MAX 4096
@@ -39,9 +38,6 @@ struct system_writer {
     /* One link for each of the cluster's writer identities. The first is also in `links`. */
     struct grpc_link *requesters[CLUSTER_WRITERS];
     uint32_t n_requesters;
-    /* Further connections of the operator, because a node limits the concurrent calls on each connection. */
-    struct grpc_link **revokers;
-    uint32_t n_revokers;
     struct buf message;
     struct write *spare;
 };
@@ -152,6 +148,8 @@ void cluster_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_
     if (system_is_quiet(&writer->cluster->system, item))
         /* Use a resource outside the watched scope, so that the grant causes no events at watchers. */
         snprintf(resource, sizeof resource, CLUSTER_QUIET_RESOURCE);
+    else if (writer->cluster->groups > 0)
+        cluster_group_resource(&writer->cluster->system, item, resource);
     else
         cluster_item_resource(item, resource);
     if (ttl_ms <= 0)
@@ -220,10 +218,9 @@ void cluster_item_end(struct system_writer *writer, uint32_t item, system_done d
     snprintf(request_id, sizeof request_id, "e%s-%u", writer->cluster->run, item);
     struct lapse_end_args args = {
         .request_id = request_id, .grant_id = id, .reason = "measured", .wait = writer->cluster->wait};
-    uint32_t turn = item % (writer->n_revokers + 1);
-    struct grpc_link *link = turn == 0 ? writer->links[CLUSTER_OPERATOR] : writer->revokers[turn - 1];
-    grpc_link_call(link, "/lapse.v1.Grants/Revoke", encode_request(writer, &schema_end_args, &args), CLUSTER_CALL_MS,
-                   on_ended, write_new(writer, item, done, arg));
+    grpc_link_call(writer->links[CLUSTER_OPERATOR], "/lapse.v1.Grants/Revoke",
+                   encode_request(writer, &schema_end_args, &args), CLUSTER_CALL_MS, on_ended,
+                   write_new(writer, item, done, arg));
 }
 
 /* --- opening and closing ------------------------------------------------------------------------------------------ */
@@ -272,17 +269,6 @@ static lapse_result requesters_open(struct system_writer *writer, uint32_t node,
     return result;
 }
 
-static lapse_result revokers_open(struct system_writer *writer, uint32_t node, struct lapse_error *error)
-{
-    struct socket_target target;
-    uint32_t n = writer->cluster->waiting_calls / LIMIT_STREAMS_PER_CONNECTION;
-    lapse_result result = cluster_target(writer->cluster, node, CLUSTER_OPERATOR, &target, error);
-    writer->revokers = mem_calloc(n + 1, sizeof(struct grpc_link *));
-    while (writer->n_revokers < n && lapse_is_ok(result))
-        result = link_open(writer->cluster, writer->loop, &target, &writer->revokers[writer->n_revokers++], error);
-    return result;
-}
-
 lapse_result cluster_writer_open(struct system *system, struct bench_loop *loop, uint32_t node,
                                  struct system_writer **out, struct lapse_error *error)
 {
@@ -309,8 +295,6 @@ lapse_result cluster_writer_open(struct system *system, struct bench_loop *loop,
     if (lapse_is_ok(result))
         result = requesters_open(writer, node, error);
     if (lapse_is_ok(result))
-        result = revokers_open(writer, node, error);
-    if (lapse_is_ok(result))
         *out = writer;
     else
         cluster_writer_close(writer);
@@ -329,9 +313,6 @@ void cluster_writer_close(struct system_writer *writer)
     }
     for (uint32_t i = 1; i < writer->n_requesters; i++)
         grpc_link_close(writer->loop, writer->requesters[i]);
-    for (uint32_t i = 0; i < writer->n_revokers; i++)
-        grpc_link_close(writer->loop, writer->revokers[i]);
-    free(writer->revokers);
     while (writer->spare != NULL) {
         struct write *next = writer->spare->next;
         free(writer->spare);

@@ -5,6 +5,6 @@
 
 #include "bench/harness/system.h"
 
-extern const struct system_kind kind_etcd, kind_redis, kind_nats, kind_vault;
+extern const struct system_kind kind_etcd, kind_redis, kind_nats;
 
 #endif

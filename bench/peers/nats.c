@@ -4,9 +4,9 @@
  * library's KV watch: it is an ordered push consumer of the stream, on its own connection. A plain subscription to the
  * bucket's subjects would be faster, but it reports a deletion when it is requested, not when it is committed.
  *
- * Before version 2.11, only the whole bucket can have a TTL, so this kind cannot expire items. Before 2.10, a stream's
- * file is synced every two minutes regardless of the settings, so an acknowledged write is only in the memory of a
- * majority. For 2.9, the defaults are the fairest tuning. */
+ * Before version 2.11, only the whole bucket can have a TTL, so this kind cannot expire items. By default, a stream's
+ * file is synced every two minutes, so an acknowledged write is only in the memory of a majority. The tuning "sync",
+ * which needs version 2.10, syncs each write. The election timeout cannot be configured. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -36,12 +36,18 @@ static bool is_installed(void)
 
 /* --- servers ------------------------------------------------------------------------------------------------------ */
 
+static bool is_synced(const struct system *system)
+{
+    return strcmp(system->tuning, "sync") == 0;
+}
+
 static void write_config(const struct peer *nats, uint32_t node, FILE *file)
 {
     const struct system *system = &nats->system;
     fprintf(file, "server_name: n%u\nlisten: \"127.0.0.1:%u\"\nhttp: \"127.0.0.1:%u\"\n", node,
             nats->ports[node - 1][PORT_CLIENT], nats->ports[node - 1][PORT_MONITOR]);
-    fprintf(file, "jetstream {\n  store_dir: \"%s/node%u\"\n}\n", system->dir, node);
+    fprintf(file, "jetstream {\n  store_dir: \"%s/node%u\"\n%s}\n", system->dir, node,
+            is_synced(system) ? "  sync_interval: always\n" : "");
     if (system->n_nodes == 1)
         return;
     fprintf(file, "cluster {\n  name: bench\n  listen: \"127.0.0.1:%u\"\n  routes: [\n",
@@ -70,8 +76,8 @@ static lapse_result start_node(struct peer *nats, uint32_t node, struct lapse_er
     peer_add_location_arg(&args, "%s/node%u.conf", nats->system.dir, node);
     lapse_result result = peer_start_node(nats, node, &args, error);
     /* Report the settings of the configuration file. The only flags are those that the caller adds. */
-    snprintf(nats->system.flags, sizeof nats->system.flags, "jetstream: replicas %u, file storage, synced every 2 min",
-             nats->system.n_nodes);
+    snprintf(nats->system.flags, sizeof nats->system.flags, "jetstream: replicas %u, file storage, %s",
+             nats->system.n_nodes, is_synced(&nats->system) ? "sync_interval: always" : "synced every 2 min");
     return result;
 }
 
@@ -147,6 +153,22 @@ static lapse_result report_leader(struct system *system, uint32_t *node, struct 
     *node = 1;
     while (system->n_nodes > 1 && lapse_is_ok(result) && !find_leader(nats, node))
         result = peer_wait_more(nats, &wait, error);
+    return result;
+}
+
+/* Reads the term of the bucket's Raft group from the monitoring page /raftz, which exists since version 2.10.17. */
+static lapse_result read_metric(struct system *system, uint32_t node, const char *name, double *value,
+                                struct lapse_error *error)
+{
+    char address[PEER_ADDRESS_SIZE], response[INFO_SIZE];
+    if (strcmp(name, "elections") != 0)
+        return lapse_fail(error, LAPSE_NOT_FOUND, "NATS has no metric %s", name);
+    snprintf(address, sizeof address, "127.0.0.1:%u", peer_of(system)->ports[node - 1][PORT_MONITOR]);
+    lapse_result result = peer_query(address, "GET /raftz?acc=$G HTTP/1.0\r\nHost: localhost\r\n\r\n", NULL, response,
+                                     sizeof response, error);
+    const char *term = lapse_is_ok(result) ? strstr(response, "\"term\":") : NULL;
+    if (lapse_is_ok(result) && (term == NULL || sscanf(term, "\"term\":%lf", value) != 1))
+        return lapse_fail(error, LAPSE_NOT_FOUND, "this version of NATS does not report its Raft term");
     return result;
 }
 
@@ -250,18 +272,19 @@ static lapse_result watchers_open(struct system *system, struct bench_loop *loop
     return peer_watchers_open(&watching, system, loop, n, node, gone, args, size, watchers, error);
 }
 
-static const char *const tunings[] = {"default", NULL};
+static const char *const tunings[] = {"default", "sync", NULL};
 
 const struct system_kind kind_nats = {
     .name = "nats",
     .package = "nats-server",
     .tunings = tunings,
-    .can = SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH,
+    .can = SYSTEM_CAN_FAIL_OVER,
     .is_installed = is_installed,
     .start = start_cluster,
     .stop = peer_stop,
     .leader = report_leader,
     .restart = restart_node,
+    .metric = read_metric,
     .writer_open = writer_open,
     .writer_close = writer_close,
     .item_make = item_make,

@@ -23,7 +23,7 @@ struct peer_fleet_ops {
 
 struct peer_fleet {
     const struct peer_fleet_ops *ops;
-    const struct peer *peer;
+    struct peer *peer;
     struct bench_loop *loop;
     uint32_t n, node; /* If `node` is 0, the watchers are spread over all nodes. */
     uint32_t begun, n_ready;

@@ -28,7 +28,7 @@ struct peer_link_watcher {
 
 struct system_watcher {
     const struct peer_link_watchers_options *options;
-    const struct peer *peer;
+    struct peer *peer;
     struct bench_loop *loop;
     struct bench_gate *gate; /* Waits until all watchers are subscribed, and later until all are closed. */
     system_gone gone;
@@ -128,8 +128,10 @@ static void on_recheck(uv_timer_t *timer)
                                 now_ns - watcher->subscribe_sent_ns > timeout_ns;
         watcher->again = is_overdue && !watcher->is_subscribed;
         if (is_overdue ||
-            (watcher->is_subscribed && now_ns - watcher->link.received_ns > all->options->silence_timeout_ns))
+            (watcher->is_subscribed && now_ns - watcher->link.received_ns > all->options->silence_timeout_ns)) {
+            all->peer->system.watcher_timeouts++;
             peer_link_close(&watcher->link);
+        }
     }
 }
 

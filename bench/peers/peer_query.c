@@ -11,10 +11,10 @@
 
 #define SILENCE_S 1
 
-static lapse_result connect_to(const char *address, uint32_t silence_s, int *fd, struct lapse_error *error)
+static lapse_result connect_to(const char *address, int *fd, struct lapse_error *error)
 {
     struct sockaddr_in at = {.sin_family = AF_INET};
-    const struct timeval silence = {.tv_sec = silence_s};
+    const struct timeval silence = {.tv_sec = SILENCE_S};
     char host[64];
     const char *colon = strrchr(address, ':');
     if (colon == NULL || !slice_to_cstr(slice_of(address, (size_t)(colon - address)), host, sizeof host) ||
@@ -57,15 +57,9 @@ static lapse_result exchange_request(int fd, const char *request, const char *en
 lapse_result peer_query(const char *address, const char *request, const char *enough, char *answer, size_t size,
                         struct lapse_error *error)
 {
-    return peer_query_within(address, SILENCE_S, request, enough, answer, size, error);
-}
-
-lapse_result peer_query_within(const char *address, uint32_t silence_s, const char *request, const char *enough,
-                               char *answer, size_t size, struct lapse_error *error)
-{
     int fd = -1;
     answer[0] = '\0';
-    lapse_result result = connect_to(address, silence_s, &fd, error);
+    lapse_result result = connect_to(address, &fd, error);
     if (!lapse_is_ok(result))
         return result;
     result = exchange_request(fd, request, enough, answer, size, error);

@@ -10,9 +10,6 @@
  * connection fails or no data arrives for one second; `answer` then holds the data received so far. */
 lapse_result peer_query(const char *address, const char *request, const char *enough, char *answer, size_t size,
                         struct lapse_error *error) LAPSE_MUST_USE;
-/* Like peer_query, with a timeout of `silence_s` seconds. */
-lapse_result peer_query_within(const char *address, uint32_t silence_s, const char *request, const char *enough,
-                               char *answer, size_t size, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Copies the string value that follows `"name":` in a server's JSON. Returns false if there is none. */
 bool peer_json_text(const char *json, const char *name, char *out, size_t size);

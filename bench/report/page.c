@@ -1,409 +1,460 @@
 #include "bench/report/page.h"
 
 #include <errno.h>
-#include <stdarg.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/check.h"
 #include "bench/report/page_plot.h"
-#include "bench/report/report_internal.h"
-#include "bench/report/stages.h"
+#include "bench/report/result.h"
 #include "client/audit/reports/html_page.h"
-#include "client/rpc.h"
 
+#define CELL_SIZE 256
+#define COLUMNS_MAX 10
 #define TEXT_SIZE 1024
-#define NUMBER_SIZE 32
 
-void page_add_omission(struct page *page, const char *format, ...)
+/* --- Cells -------------------------------------------------------------------------------------------------------- */
+
+/* Each of these functions writes the member of the row at `path`, which exists. */
+typedef void (*cell_format)(const json_t *row, const char *path, char out[CELL_SIZE]);
+
+static void format_text(const json_t *row, const char *path, char out[CELL_SIZE])
 {
-    char text[TEXT_SIZE];
-    va_list args;
-    CHECK(page->n_omissions < PAGE_OMISSIONS_MAX);
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
-    page->omissions[page->n_omissions++] = mem_strdup(text);
+    snprintf(out, CELL_SIZE, "%s", result_text(row, path));
 }
 
-void page_free(struct page *page)
+static void format_system(const json_t *row, const char *path, char out[CELL_SIZE])
 {
-    for (size_t i = 0; i < page->n_runs; i++)
-        report_free(page->runs[i]);
-    for (size_t i = 0; i < page->n_omissions; i++)
-        free(page->omissions[i]);
-    *page = (struct page){0};
+    (void)path;
+    result_format_system(row, out);
 }
 
-lapse_result page_write_json(const struct page *page, const char *path, struct lapse_error *error)
+static void format_count(const json_t *row, const char *path, char out[CELL_SIZE])
 {
-    json_t *runs = json_array(), *omissions = json_array();
-    for (size_t i = 0; i < page->n_runs; i++)
-        json_array_append_new(runs, report_json(page->runs[i]));
-    for (size_t i = 0; i < page->n_omissions; i++)
-        json_array_append_new(omissions, json_string(page->omissions[i]));
-    return report_dump_json(json_pack("{s:s,s:b,s:o,s:o}", "schema", "lapse-bench-report/1", "brief", page->is_brief,
-                                      "runs", runs, "omissions", omissions),
-                            path, error);
+    result_format_count(result_number(row, path), out);
 }
 
-/* --- formatting --------------------------------------------------------------------------------------------------- */
-
-static const char *format_ms(double ms, char out[NUMBER_SIZE])
+static void format_ms(const json_t *row, const char *path, char out[CELL_SIZE])
 {
-    snprintf(out, NUMBER_SIZE, "%.*f", ms < 1 ? 2 : ms < 100 ? 1 : 0, ms);
+    result_format_ms(result_number(row, path), out);
+}
+
+/* Writes p50, p99 and the maximum of a set of samples. */
+static void format_latency(const json_t *row, const char *path, char out[CELL_SIZE])
+{
+    const json_t *samples = result_get(row, path);
+    char text[3][RESULT_TEXT_SIZE];
+    snprintf(out, CELL_SIZE, "%s / %s / %s%s", result_format_ms(result_number(samples, "p50"), text[0]),
+             result_format_ms(result_number(samples, "p99"), text[1]),
+             result_format_ms(result_number(samples, "max"), text[2]),
+             json_is_true(result_get(samples, "client_timeout")) ? " †" : "");
+}
+
+static void format_targets(const json_t *row, const char *path, char out[CELL_SIZE])
+{
+    const json_t *targets = result_get(row, path);
+    const char *tail = result_get(targets, "p99") != NULL ? "p99" : "max";
+    char text[2][RESULT_TEXT_SIZE];
+    snprintf(out, CELL_SIZE, "p50 %s, %s %s", result_format_ms(result_number(targets, "p50"), text[0]), tail,
+             result_format_ms(result_number(targets, tail), text[1]));
+}
+
+static void format_elections(const json_t *row, const char *path, char out[CELL_SIZE])
+{
+    snprintf(out, CELL_SIZE, "%.0f in %.0f s", result_number(row, path), result_number(row, "seconds"));
+}
+
+static void format_cpu(const json_t *row, const char *path, char out[CELL_SIZE])
+{
+    const json_t *cpu = result_get(row, path);
+    snprintf(out, CELL_SIZE, "%.2f / %.2f / %.2f / %.2f / %.2f", result_number(cpu, "nodes"),
+             result_number(cpu, "points"), result_number(cpu, "generator"), result_number(cpu, "relay"),
+             result_number(cpu, "other"));
+}
+
+static void format_result(const json_t *row, const char *path, char out[CELL_SIZE])
+{
+    const char *bottleneck = result_text(row, "bottleneck");
+    snprintf(out, CELL_SIZE, "%s%s%s%s", result_text(row, path),
+             json_is_true(result_get(row, "saturated")) ? ", saturated" : "",
+             *bottleneck != '\0' && result_get(row, path) != NULL ? "; " : "", bottleneck);
+}
+
+/* --- Tables ------------------------------------------------------------------------------------------------------- */
+
+struct column {
+    const char *title, *path;
+    cell_format format;
+};
+
+struct table {
+    const char *name, *title;
+    bool (*includes)(const struct table *table, const json_t *row);
+    const char *explanation;
+    struct column columns[COLUMNS_MAX + 1];
+};
+
+static bool is_of_profile(const struct table *table, const json_t *row)
+{
+    return result_is(row, "profile", table->name);
+}
+
+/* The peers are compared with the idle profile, which has the same rate and the same distance to its clients. */
+static bool is_compared(const struct table *table, const json_t *row)
+{
+    return is_of_profile(table, row) || (result_is(row, "profile", "idle") &&
+                                         (result_is(row, "fault", "none") || result_is(row, "fault", "leader-frozen") ||
+                                          result_is(row, "fault", "leader-killed")));
+}
+
+static bool is_measured(const struct table *table, const json_t *row)
+{
+    (void)table;
+    return result_get(row, "rounds") != NULL;
+}
+
+static bool has_fault_on_lapse(const struct table *table, const json_t *row)
+{
+    return is_measured(table, row) && result_is(row, "system", "lapse") && !result_is(row, "fault", "none");
+}
+
+static bool has_parts(const struct table *table, const json_t *row)
+{
+    (void)table;
+    return result_get(row, "parts.consensus") != NULL;
+}
+
+#define FAULT_COLUMN {"Fault", "label", format_text}
+#define SYSTEM_COLUMN {"System", "system", format_system}
+#define RATE_COLUMN {"Revocations per second", "rate", format_count}
+#define ENFORCED_COLUMNS                                                                                               \
+    {"Until enforced, ms: p50 / p99 / max", "enforced", format_latency},                                               \
+    {                                                                                                                  \
+        "Samples", "enforced.n", format_count                                                                          \
+    }
+#define BYSTANDER_COLUMNS                                                                                              \
+    {"Wrong denials", "wrong_denials", format_count},                                                                  \
+    {                                                                                                                  \
+        "Wrongly terminated sessions", "wrong_terminations", format_count                                              \
+    }
+#define CPU_COLUMN {"CPU cores: nodes / points / generator / relay / other", "cpu", format_cpu}
+#define RESULT_COLUMN {"Result", "result", format_result}
+
+static const struct table tables[] = {
+    {"production",
+     "Production profile",
+     is_of_profile,
+     "The samples are the revocations that overlap the fault. The floor is the farthest point's round trip plus two "
+     "commits.",
+     {FAULT_COLUMN,
+      ENFORCED_COLUMNS,
+      {"Floor, ms", "floor", format_ms},
+      {"Target, ms", "targets", format_targets},
+      BYSTANDER_COLUMNS,
+      RESULT_COLUMN}},
+    {"running cluster",
+     "Running cluster",
+     is_of_profile,
+     "The benchmark injected no fault. An incident is a period in which revocations took at least 50 ms and four times "
+     "their usual latency.",
+     {{"Period", "label", format_text},
+      ENFORCED_COLUMNS,
+      BYSTANDER_COLUMNS,
+      {"Elections", "needless_elections", format_elections},
+      RESULT_COLUMN}},
+    {"idle",
+     "Idle profile",
+     is_of_profile,
+     "The cluster is nearly empty, and its enforcement points are on loopback.",
+     {FAULT_COLUMN, ENFORCED_COLUMNS, {"Floor, ms", "floor", format_ms}, BYSTANDER_COLUMNS, RESULT_COLUMN}},
+    {"capacity",
+     "Capacity curve",
+     is_of_profile,
+     "The production profile without a fault, at rising rates. A step is saturated if its p99 exceeds 1 s or a "
+     "revocation is not enforced.",
+     {RATE_COLUMN,
+      ENFORCED_COLUMNS,
+      {"Not enforced", "incomplete", format_count},
+      BYSTANDER_COLUMNS,
+      CPU_COLUMN,
+      RESULT_COLUMN}},
+    {"peers",
+     "Comparison with other systems",
+     is_compared,
+     "The first effect is a closed session for Lapse, and a commit for the other systems. The last effect is the last "
+     "closed session, or the event at the last watcher.",
+     {FAULT_COLUMN,
+      SYSTEM_COLUMN,
+      {"First effect, ms: p50 / p99 / max", "first", format_latency},
+      {"Samples", "first.n", format_count},
+      {"Last effect, ms: p50 / p99 / max", "last", format_latency},
+      {"Needless elections", "needless_elections", format_elections},
+      {"Incomplete", "incomplete", format_count}}},
+    {"recovery",
+     "Faults and recovery",
+     has_fault_on_lapse,
+     "The later revocations start after the recovery, while the node is still down or is returning.",
+     {SYSTEM_COLUMN,
+      FAULT_COLUMN,
+      {"Rounds", "rounds", format_count},
+      {"Points at the failed node, mean", "points_at_failed_node", format_count},
+      {"Last session closed, ms: p50 / p99 / max", "last", format_latency},
+      {"Later revocations until enforced, ms: p50 / p99 / max", "later", format_latency},
+      {"Needless elections", "needless_elections", format_elections}}},
+    {"parts",
+     "Latency inside the nodes",
+     has_parts,
+     "These are medians in ms, estimated from the nodes' histograms. Consensus includes the network and the sync.",
+     {SYSTEM_COLUMN,
+      RATE_COLUMN,
+      {"Round trip between nodes", "parts.network.p50", format_ms},
+      {"Log sync", "parts.disk.p50", format_ms},
+      {"Consensus", "parts.consensus.p50", format_ms},
+      {"Fan-out", "parts.fan_out.p50", format_ms},
+      {"Enforcement point", "parts.point.p50", format_ms}}},
+    {"overhead",
+     "Overhead of the benchmark",
+     is_measured,
+     "A lag is the time by which a revocation was sent, or data was forwarded, after its schedule. Lags are part of "
+     "the measured latency.",
+     {SYSTEM_COLUMN,
+      FAULT_COLUMN,
+      RATE_COLUMN,
+      CPU_COLUMN,
+      {"Generator's lag, ms: p50 / p99 / max", "generator_lag", format_latency},
+      {"Relay's lag, ms: p50 / p99 / max", "relay_lag", format_latency},
+      {"Bottleneck", "bottleneck", format_text}}},
+};
+
+#define TIMEOUT_NOTE "† A timeout of the client, and not the recovery of the servers, determines these values."
+
+static int count_columns(const struct table *table)
+{
+    int n = 0;
+    while (table->columns[n].title != NULL)
+        n++;
+    return n;
+}
+
+static void write_cells(FILE *out, enum page_format format, int n, const char *const *cells)
+{
+    if (format == PAGE_HTML) {
+        html_cells(out, n, cells);
+        return;
+    }
+    for (int i = 0; i < n; i++)
+        fprintf(out, "| %s ", cells[i]);
+    fputs("|\n", out);
+}
+
+static void write_titles(FILE *out, enum page_format format, const struct table *table)
+{
+    const int n = count_columns(table);
+    const char *titles[COLUMNS_MAX];
+    for (int i = 0; i < n; i++)
+        titles[i] = table->columns[i].title;
+    if (format == PAGE_HTML) {
+        html_table(out, n, titles);
+        return;
+    }
+    write_cells(out, format, n, titles);
+    for (int i = 0; i < n; i++)
+        fputs(i + 1 < n ? "|---" : "|---|\n", out);
+}
+
+/* Returns whether the row has a value that needs TIMEOUT_NOTE. */
+static bool write_row(FILE *out, enum page_format format, const struct table *table, const json_t *row)
+{
+    const int n = count_columns(table);
+    char text[COLUMNS_MAX][CELL_SIZE];
+    const char *cells[COLUMNS_MAX];
+    bool is_marked = false;
+    for (int i = 0; i < n; i++) {
+        const struct column *column = &table->columns[i];
+        snprintf(text[i], CELL_SIZE, "-");
+        if (result_get(row, column->path) != NULL)
+            column->format(row, column->path, text[i]);
+        cells[i] = text[i];
+        is_marked |= strstr(text[i], "†") != NULL;
+    }
+    write_cells(out, format, n, cells);
+    return is_marked;
+}
+
+/* Writes the table's rows, grouped by fault. */
+static void write_table(FILE *out, enum page_format format, const struct table *table, const json_t *result)
+{
+    const json_t *group, *row;
+    bool is_marked = false;
+    write_titles(out, format, table);
+    RESULT_FOREACH (result, "rows", group) {
+        if (!result_starts_group(result, group))
+            continue;
+        RESULT_FOREACH (result, "rows", row)
+            if (table->includes(table, row) && result_is(row, "label", result_text(group, "label")))
+                is_marked |= write_row(out, format, table, row);
+    }
+    if (format == PAGE_HTML)
+        html_table_end(out);
+    if (is_marked)
+        fprintf(out, format == PAGE_HTML ? "<p class=\"note\">%s</p>\n" : "\n%s\n", TIMEOUT_NOTE);
+}
+
+static bool has_rows(const struct table *table, const json_t *result)
+{
+    const json_t *row;
+    RESULT_FOREACH (result, "rows", row)
+        if (table->includes == is_compared ? is_of_profile(table, row) : table->includes(table, row))
+            return true;
+    return false;
+}
+
+/* --- The verdict and the environment ------------------------------------------------------------------------------ */
+
+/* Calls `write_line` for each error, and for each reason why a row did not pass. */
+static void write_problems(FILE *out, const json_t *result, void (*write_line)(FILE *out, const char *text))
+{
+    const json_t *row, *reason;
+    char text[TEXT_SIZE], system[RESULT_TEXT_SIZE];
+    RESULT_FOREACH (result, "rows", row) {
+        const char *bottleneck = result_text(row, "bottleneck"), *failure = result_text(row, "first_failure");
+        RESULT_FOREACH (row, "reasons", reason) {
+            snprintf(text, sizeof text, "%s, %s, %.0f per second: %s%s%s", result_format_system(row, system),
+                     result_text(row, "fault"), result_number(row, "rate"), result_string(reason),
+                     *bottleneck != '\0' ? "; " : "", bottleneck);
+            write_line(out, text);
+        }
+        if (*failure != '\0') {
+            snprintf(text, sizeof text, "%s, %s, first error: %s", result_format_system(row, system),
+                     result_text(row, "fault"), failure);
+            write_line(out, text);
+        }
+    }
+    RESULT_FOREACH (result, "errors", reason)
+        write_line(out, result_string(reason));
+}
+
+static const char *format_summary(const json_t *result, char out[TEXT_SIZE])
+{
+    const json_t *sentence;
+    snprintf(out, TEXT_SIZE, "%s", json_is_true(result_get(result, "brief")) ? "Not a measurement (--brief)." : "");
+    RESULT_FOREACH (result, "verdict.summary", sentence) {
+        const size_t len = strlen(out);
+        snprintf(out + len, TEXT_SIZE - len, "%s%s", len > 0 ? " " : "", result_string(sentence));
+    }
     return out;
 }
 
-static const char *format_percentile(struct samples *samples, double percent, char out[NUMBER_SIZE])
+static const char *format_machine(const json_t *result, char out[TEXT_SIZE])
 {
-    return format_ms(report_ms(samples_percentile(samples, percent)), out);
+    const json_t *machine = result_get(result, "machine");
+    snprintf(out, TEXT_SIZE, "%.0f cores (%s), %.0f GiB of memory, %s, %s, load average %.1f at the start",
+             result_number(machine, "cores"), result_text(machine, "processor"),
+             result_number(machine, "memory_bytes") / (1 << 30), result_text(machine, "kernel"),
+             result_text(machine, "file_system"), result_number(result, "load"));
+    return out;
 }
 
-static struct samples *find_stage(const struct report *run, enum stage stage, const char *suffix)
+static void print_indented(FILE *out, const char *text)
 {
-    char name[32];
-    snprintf(name, sizeof name, "%s%s", stage_name(stage), suffix);
-    return report_find_samples(run, name);
+    fprintf(out, "  %s\n", text);
 }
 
-static bool is_lapse(const struct report *run)
+void page_print_verdict(FILE *out, const json_t *result)
 {
-    return strcmp(run->system, "lapse") == 0;
-}
-
-/* --- summary ------------------------------------------------------------------------------------------------------ */
-
-static void write_warning(FILE *out, const char *subject, const char *text)
-{
-    fputs("<div class=\"verdict bad\"><b>", out);
-    html_text(out, subject);
-    fputs("</b>", out);
-    html_paragraph(out, text);
-    fputs("</div>\n", out);
-}
-
-static void write_warnings(FILE *out, const struct page *page)
-{
-    char label[PAGE_LABEL_SIZE], text[TEXT_SIZE];
-    const struct report_machine *machine = &page->runs[0]->machine;
-    if (page->is_brief)
-        write_warning(out, "Not a measurement", "This report was run with --brief, which only tests the benchmark.");
-    if (machine->load > (double)machine->cores) {
-        snprintf(
-            text, sizeof text,
-            "At the start, the load average was %.1f on %ld cores. The figures include time spent waiting for a CPU.",
-            machine->load, machine->cores);
-        write_warning(out, "The machine was busy", text);
-    }
-    for (size_t i = 0; i < page->n_runs; i++) {
-        const struct report *run = page->runs[i];
-        double incomplete = report_value_of(run, "incomplete");
-        page_run_label(page, run, label);
-        if (run->partial != NULL)
-            snprintf(text, sizeof text, "The run failed, so its figures are partial: %s", run->partial);
-        else
-            snprintf(text, sizeof text, "%.0f revocations did not reach every stage, so the run's figures are too low.",
-                     incomplete);
-        if (run->partial != NULL || incomplete > 0)
-            write_warning(out, label, text);
-    }
-}
-
-static void write_figure(FILE *out, struct samples *samples, double percent, const char *what)
-{
-    char number[NUMBER_SIZE];
-    fprintf(out, "<div class=\"figure\"><b>%s ms</b><span>", format_percentile(samples, percent, number));
-    html_text(out, what);
-    fputs("</span></div>\n", out);
-}
-
-static void write_figures(FILE *out, const struct page *page)
-{
-    char label[PAGE_LABEL_SIZE];
-    if (find_stage(page->runs[0], STAGE_ENFORCED, "") == NULL)
-        return;
-    html_section(out, page->is_running_cluster ? "Time until enforced" : "Lapse: median time until enforced");
-    fputs("<div class=\"figures\">\n", out);
-    for (size_t i = 0; i < page->n_runs; i++) {
-        struct samples *samples = find_stage(page->runs[i], STAGE_ENFORCED, "");
-        if (samples == NULL)
-            continue;
-        page_run_label(page, page->runs[i], label);
-        write_figure(out, samples, 50, page->is_running_cluster ? "median" : strchr(label, ':') + 2);
-        if (page->is_running_cluster) {
-            write_figure(out, samples, 99, "99th percentile");
-            write_figure(out, samples, 100, "maximum");
-        }
-    }
-    fputs("</div>\n", out);
-    html_section_end(out);
-}
-
-/* --- tables ------------------------------------------------------------------------------------------------------- */
-
-static void write_stage_row(FILE *out, const char *label, const struct report *run, const char *suffix)
-{
-    char cells[STAGES][5 * NUMBER_SIZE] = {0}, p50[NUMBER_SIZE], p99[NUMBER_SIZE], max[NUMBER_SIZE];
-    for (enum stage stage = 0; stage < STAGES; stage++) {
-        struct samples *samples = find_stage(run, stage, suffix);
-        if (samples == NULL)
-            snprintf(cells[stage], sizeof cells[stage], "%s",
-                     report_find_series(run, stage_name(stage)) != NULL ? "no samples" : "-");
-        else
-            snprintf(cells[stage], sizeof cells[stage], "%s / %s / %s (%zu)", format_percentile(samples, 50, p50),
-                     format_percentile(samples, 99, p99), format_percentile(samples, 100, max), samples->n);
-    }
-    html_cells(out, 1 + STAGES, (const char *const[]){label, cells[0], cells[1], cells[2], cells[3]});
-}
-
-static void write_stage_table(FILE *out, const struct page *page, const char *suffix, const char *description)
-{
-    char label[PAGE_LABEL_SIZE];
-    html_paragraph(out, description);
-    html_table(out, 1 + STAGES,
-               (const char *const[]){"ms: p50 / p99 / maximum (samples)", stage_label(0), stage_label(1),
-                                     stage_label(2), stage_label(3)});
-    for (size_t i = 0; i < page->n_runs; i++) {
-        page_run_label(page, page->runs[i], label);
-        write_stage_row(out, label, page->runs[i], suffix);
-    }
-    html_table_end(out);
-}
-
-static void write_stages(FILE *out, const struct page *page)
-{
-    html_section(out, "Time until each stage");
-    html_paragraph(out,
-                   page->is_running_cluster
-                       ? "A marker is the median of all revocations, and its line extends to the maximum."
-                       : "Each round starts one revocation at the moment of the fault. A marker is the median over "
-                         "the rounds, and its line extends to the maximum.");
-    page_plot_stages(out, page);
-    if (page->is_running_cluster) {
-        write_stage_table(out, page, "", "All revocations:");
-        if (report_value_of(page->runs[0], "incidents") > 0)
-            write_stage_table(out, page, "_incident", "The slowest revocation of each incident:");
-    } else {
-        write_stage_table(out, page, "",
-                          "These figures describe the revocation that starts at the moment of the fault. With fewer "
-                          "than 100 samples, p99 equals the maximum.");
-        write_stage_table(out, page, "_after", "All revocations that started while the node was down:");
-    }
-    html_section_end(out);
-}
-
-static void write_timelines(FILE *out, const struct page *page)
-{
-    char label[PAGE_LABEL_SIZE];
-    html_section(out, "Timeline");
-    html_paragraph(out,
-                   page->is_running_cluster
-                       ? "The plot shows the latency of each revocation against its scheduled start time. An incident "
-                         "is a period in which revocations took at least 50 ms and four times their usual latency."
-                       : "The plot shows the latency of each revocation against its scheduled start time. All rounds "
-                         "are overlaid. A falling curve means that the revocations waited for the same event.");
-    for (size_t i = 0; i < page->n_runs && is_lapse(page->runs[i]); i++) {
-        page_run_label(page, page->runs[i], label);
-        fputs("<h3>", out);
-        html_text(out, label);
-        fputs("</h3>\n", out);
-        page_plot_timeline(out, page, page->runs[i]);
-    }
-    html_section_end(out);
-}
-
-static const char *format_part(const struct report *run, const char *name, char out[4 * NUMBER_SIZE])
-{
-    char p50[NUMBER_SIZE], p99[NUMBER_SIZE];
-    for (const struct report_part_entry *part = run->parts; part < run->parts + run->n_parts; part++)
-        if (strcmp(part->name, name) == 0) {
-            snprintf(out, 4 * NUMBER_SIZE, "%s / %s (%llu)", format_ms(part->p50, p50), format_ms(part->p99, p99),
-                     (unsigned long long)part->n);
-            return out;
-        }
-    return "-";
-}
-
-static void write_parts(FILE *out, const struct page *page)
-{
-    static const char *const names[] = {"network", "disk", "consensus", "fan_out", "point"};
-    static const char *const titles[] = {
-        "ms: p50 / p99 (samples)", "network round trip", "log sync", "consensus", "fan-out", "enforcement point"};
-    char label[PAGE_LABEL_SIZE], strings[ARRAY_LEN(names)][4 * NUMBER_SIZE];
-    html_section(out, "Where the time goes");
-    html_paragraph(out, "These are estimates from histograms, and they cover all traffic during the run. The parts "
-                        "overlap: consensus includes the network and the log sync. No part includes the time that a "
-                        "client spends at a failed node.");
-    html_table(out, ARRAY_LEN(titles), titles);
-    for (size_t i = 0; i < page->n_runs && is_lapse(page->runs[i]); i++) {
-        const char *cells[ARRAY_LEN(titles)] = {label};
-        page_run_label(page, page->runs[i], label);
-        for (size_t k = 0; k < ARRAY_LEN(names); k++)
-            cells[k + 1] = format_part(page->runs[i], names[k], strings[k]);
-        html_cells(out, ARRAY_LEN(cells), cells);
-    }
-    html_table_end(out);
-    html_section_end(out);
-}
-
-static const char *format_count(const struct report *run, const char *name, char out[NUMBER_SIZE])
-{
-    for (const struct report_figure *figure = run->figures; figure < run->figures + run->n_figures; figure++)
-        if (strcmp(figure->name, name) == 0) {
-            snprintf(out, NUMBER_SIZE, "%.0f", figure->value);
-            return out;
-        }
-    return "-";
-}
-
-static void write_counts(FILE *out, const struct page *page)
-{
-    bool is_running = page->is_running_cluster;
-    const char *const names[] = {"permits_after_enforced", "incomplete", "expired_leases",
-                                 is_running ? "leader_changes" : "needless_elections",
-                                 is_running ? "incidents" : "points_at_victim"};
-    const char *const titles[] = {"run",
-                                  "permits after enforced",
-                                  "incomplete revocations",
-                                  "expired leases",
-                                  is_running ? "leader changes" : "unnecessary elections",
-                                  is_running ? "incidents" : "points at the failed node"};
-    char label[PAGE_LABEL_SIZE], strings[ARRAY_LEN(names)][NUMBER_SIZE];
-    html_section(out, "Correctness and availability");
-    html_paragraph(out,
-                   "The counts \"permits after enforced\" and \"incomplete revocations\" must be zero in a correct "
-                   "run. An enforcement point whose lease has expired denies all access until it reconnects.");
-    html_table(out, ARRAY_LEN(titles), titles);
-    for (size_t i = 0; i < page->n_runs; i++) {
-        const char *cells[ARRAY_LEN(titles)] = {label};
-        page_run_label(page, page->runs[i], label);
-        for (size_t k = 0; k < ARRAY_LEN(names); k++)
-            cells[k + 1] = format_count(page->runs[i], names[k], strings[k]);
-        html_cells(out, ARRAY_LEN(cells), cells);
-    }
-    html_table_end(out);
-    html_section_end(out);
-}
-
-/* --- method and environment --------------------------------------------------------------------------------------- */
-
-static void write_method(FILE *out, const struct page *page)
-{
-    html_section(out, "Method");
-    html_paragraph(out,
-                   "Revocations start at a fixed rate, and each one is timed from its scheduled start. Subscribers and "
-                   "enforcement points are spread over all nodes, and reconnect automatically when their node fails.");
-    html_paragraph(out, page->is_running_cluster
-                            ? "The benchmark injected no faults. If a call has no response after 100 ms, the benchmark "
-                              "also sends it to a second node."
-                            : "Calls go to a follower that does not fail. A killed node receives SIGKILL, and a frozen "
-                              "node receives SIGSTOP. A partitioned node loses its packets to and from other nodes, "
-                              "while clients still reach it. All nodes and clients share the machine below.");
-    html_facts(out);
-    html_fact(out, stage_label(STAGE_COMMITTED),
-              "The call has returned, or the first subscriber has the event. Vault returns after it has dropped the "
-              "database role.");
-    html_fact(out, stage_label(STAGE_SUBSCRIBER),
-              "All subscribers have received the event. They switch away from an unresponsive node after a hint from "
-              "another node (Lapse), or after 8 s (etcd) or 10 s (NATS). A revocation does not wait for subscribers.");
-    html_fact(out, stage_label(STAGE_PERMIT),
-              "Every enforcement point denies the grant and has terminated its sessions. These sessions are simulated, "
-              "so a real resource adds its own termination time.");
-    html_fact(out, stage_label(STAGE_ENFORCED),
-              "The Revoke call has returned with the outcome ENFORCED. Other systems have no equivalent.");
-    html_facts_end(out);
-    html_section_end(out);
-}
-
-/* Writes the settings that all runs of a system share. */
-static void write_system(FILE *out, const struct report *run)
-{
-    char name[PAGE_LABEL_SIZE], text[TEXT_SIZE];
-    snprintf(name, sizeof name, "%s %s (%s)", run->system, run->version, run->tuning);
-    snprintf(text, sizeof text, "%u nodes; %s\n", run->nodes,
-             strcmp(run->flags, "none") == 0 ? "default settings" : run->flags);
-    for (const struct report_setting_entry *entry = run->settings; entry < run->settings + run->n_settings; entry++) {
-        size_t len = strlen(text);
-        if (strcmp(entry->name, "fault") == 0 || strcmp(entry->name, "victim") == 0 ||
-            strcmp(entry->name, "rounds") == 0)
-            continue;
-        if (entry->text != NULL)
-            snprintf(text + len, sizeof text - len, "--%s %s ", entry->name, entry->text);
-        else
-            snprintf(text + len, sizeof text - len, "--%s %lld ", entry->name, (long long)entry->number);
-    }
-    html_fact(out, name, text);
-}
-
-static void write_environment(FILE *out, const struct page *page)
-{
-    const struct report_machine *machine = &page->runs[0]->machine;
     char text[TEXT_SIZE];
-    html_section(out, "Machine, versions and settings");
-    html_facts(out);
-    snprintf(text, sizeof text, "%ld cores of %s, %.1f GiB of memory", machine->cores, machine->processor,
-             (double)machine->memory_bytes / (1 << 30));
-    html_fact(out, page->is_running_cluster ? "Machine of the clients" : "Machine", text);
-    html_fact(out, "Kernel", machine->kernel);
-    html_fact(out, "File system of the nodes", page->is_running_cluster ? "" : machine->file_system);
-    snprintf(text, sizeof text, "%.1f", machine->load);
-    html_fact(out, "Load average at the start", text);
-    for (size_t i = 0; i < page->n_runs; i++) {
-        const struct report *run = page->runs[i], *previous = i == 0 ? NULL : page->runs[i - 1];
-        if (previous == NULL || strcmp(previous->system, run->system) != 0 ||
-            strcmp(previous->tuning, run->tuning) != 0)
-            write_system(out, run);
-    }
-    html_facts_end(out);
-    html_section_end(out);
+    fprintf(out, "Verdict: %s. %s\n", result_text(result, "verdict.result"), format_summary(result, text));
+    write_problems(out, result, print_indented);
+    fflush(out);
 }
 
-static void write_notes(FILE *out, const struct page *page)
+void page_print_row(FILE *out, const json_t *row)
 {
-    char label[PAGE_LABEL_SIZE];
-    size_t n = page->n_omissions;
-    for (size_t i = 0; i < page->n_runs; i++)
-        n += page->runs[i]->n_notes;
-    if (n == 0)
-        return;
-    html_section(out, "Notes");
-    html_facts(out);
-    for (size_t i = 0; i < page->n_omissions; i++)
-        html_fact(out, "Not measured", page->omissions[i]);
-    for (size_t i = 0; i < page->n_runs; i++) {
-        page_run_label(page, page->runs[i], label);
-        for (size_t k = 0; k < page->runs[i]->n_notes; k++)
-            html_fact(out, label, page->runs[i]->notes[k]);
-    }
-    html_facts_end(out);
-    html_section_end(out);
+    const char *stage = result_is(row, "system", "lapse") ? "enforced" : "first";
+    char system[RESULT_TEXT_SIZE], latency[CELL_SIZE], result[CELL_SIZE];
+    format_latency(row, stage, latency);
+    format_result(row, "result", result);
+    fprintf(out, "%-22s %-25s %5.0f/s  p50 / p99 / max %21s ms  %s\n", result_format_system(row, system),
+            result_text(row, "label"), result_number(row, "rate"), latency, result);
 }
 
-lapse_result page_write_html(const struct page *page, const char *path, struct lapse_error *error)
+/* --- Documents ---------------------------------------------------------------------------------------------------- */
+
+static void write_environment(FILE *out, const json_t *result)
 {
-    char footer[TEXT_SIZE];
-    CHECK(page->n_runs > 0);
+    char text[TEXT_SIZE], grants[RESULT_TEXT_SIZE];
+    const char *name;
+    json_t *value;
+    html_facts(out);
+    html_fact(out, "Command", result_text(result, "command"));
+    html_fact(out, "Machine", format_machine(result, text));
+    json_object_foreach (result_get(result, "profiles"), name, value) {
+        snprintf(text, sizeof text, "%s grants in addition to those being revoked; %.0f enforcement points, version %s",
+                 result_format_count(result_number(value, "grants"), grants), result_number(value, "points"),
+                 result_text(value, "guard"));
+        html_fact(out, name, text);
+    }
+    json_object_foreach (result_get(result, "systems"), name, value)
+        html_fact(out, name, result_string(value));
+    RESULT_FOREACH (result, "omissions", value)
+        html_fact(out, "Not measured", result_string(value));
+    html_facts_end(out);
+}
+
+static void write_html(FILE *out, const json_t *result)
+{
+    const char *verdict = result_text(result, "verdict.result");
+    char text[TEXT_SIZE];
+    html_begin(out, "Revocation latency under node failure");
+    fprintf(out, "<div class=\"verdict %s\"><b>Verdict: ", strcmp(verdict, "pass") == 0 ? "good" : "bad");
+    html_text(out, verdict);
+    fputs("</b>", out);
+    html_paragraph(out, format_summary(result, text));
+    write_problems(out, result, html_paragraph);
+    fputs("</div>\n<div class=\"plot\" tabindex=\"0\">", out);
+    page_plot(out, result);
+    fputs("</div>\n", out);
+    for (const struct table *table = tables; table < tables + ARRAY_LEN(tables); table++) {
+        if (!has_rows(table, result))
+            continue;
+        fprintf(out, "<details><summary><b>%s</b></summary>\n", table->title);
+        html_paragraph(out, table->explanation);
+        write_table(out, PAGE_HTML, table, result);
+        fputs("</details>\n", out);
+    }
+    fputs("<details><summary><b>Machine, versions and settings</b></summary>\n", out);
+    write_environment(out, result);
+    fputs("</details>\n", out);
+    snprintf(text, sizeof text, "Measured at %s by lapse-bench %s. lapse-bench(1) describes the method.",
+             result_text(result, "time"), result_text(result, "benchmark"));
+    html_end(out, text);
+}
+
+static void write_markdown(FILE *out, const json_t *result)
+{
+    static const char end[] = "<!-- lapse-bench end -->\n";
+    char text[TEXT_SIZE];
+    fprintf(out, "<!-- lapse-bench verdict -->\n%s\n%s", format_summary(result, text), end);
+    fprintf(out, "<!-- lapse-bench environment -->\n`%s`, version %s, on %.10s. The machine had %s.\n%s",
+            result_text(result, "command"), result_text(result, "benchmark"), result_text(result, "time"),
+            format_machine(result, text), end);
+    for (const struct table *table = tables; table < tables + ARRAY_LEN(tables); table++) {
+        if (!has_rows(table, result))
+            continue;
+        fprintf(out, "<!-- lapse-bench %s -->\n\n", table->name);
+        write_table(out, PAGE_MARKDOWN, table, result);
+        fprintf(out, "\n%s", end);
+    }
+}
+
+lapse_result page_write(const json_t *result, enum page_format format, const char *path, struct lapse_error *error)
+{
+    static void (*const writers[])(FILE *, const json_t *) = {
+        [PAGE_HTML] = write_html, [PAGE_SVG] = page_plot, [PAGE_MARKDOWN] = write_markdown};
     FILE *out = fopen(path, "we");
     if (out == NULL)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
-    html_begin(out, page->is_running_cluster ? "Revocation latency of a running cluster"
-                                             : "Revocation latency under node failure");
-    fprintf(out, "<p class=\"lead\">Measured from %s</p>\n", page->runs[0]->time);
-    write_warnings(out, page);
-    write_figures(out, page);
-    write_stages(out, page);
-    write_timelines(out, page);
-    write_parts(out, page);
-    write_counts(out, page);
-    write_method(out, page);
-    write_environment(out, page);
-    write_notes(out, page);
-    snprintf(footer, sizeof footer, "Written by lapse-bench report %s. Percentiles use the nearest-rank method.",
-             lapse_version());
-    html_end(out, footer);
-    bool has_failed = ferror(out) != 0;
+    writers[format](out, result);
+    const bool has_failed = ferror(out) != 0;
     if (fclose(out) != 0 || has_failed)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
     return lapse_ok();

@@ -1,28 +1,25 @@
-/* The result of `lapse-bench report`: several runs of `failover`, as one self-contained HTML page and as JSON. */
+/* Presents the result of `lapse-bench report` (result.h) as a page, as Markdown tables, and on a terminal. */
 #ifndef LAPSE_BENCH_REPORT_PAGE_H
 #define LAPSE_BENCH_REPORT_PAGE_H
 
-#include "bench/report/report.h"
+#include <jansson.h>
+#include <stdio.h>
 
-#define PAGE_RUNS_MAX 32
-#define PAGE_OMISSIONS_MAX 32
+#include "base/result.h"
 
-struct page {
-    /* The report is about a running cluster. It then has one run, in which the user caused the faults. */
-    bool is_running_cluster;
-    bool is_brief;
-    struct report *runs[PAGE_RUNS_MAX];  /* The results of the runs, starting with those of Lapse. */
-    char *omissions[PAGE_OMISSIONS_MAX]; /* Sentences about what was not measured, and why. */
-    size_t n_runs, n_omissions;
+enum page_format {
+    PAGE_HTML,    /* A self-contained page without scripts: the verdict, the plot, and the folded tables. */
+    PAGE_SVG,     /* The plot. */
+    PAGE_MARKDOWN /* The verdict and each table, between <!-- lapse-bench NAME --> and <!-- lapse-bench end -->. */
 };
 
-void page_add_omission(struct page *page, const char *format, ...) LAPSE_PRINTF(2, 3);
-/* Frees the runs and the omissions. */
-void page_free(struct page *page);
+/* Writes a file. Returns UNAVAILABLE with the path and the cause. */
+lapse_result page_write(const json_t *result, enum page_format format, const char *path,
+                        struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Both functions need at least one run, and fail with UNAVAILABLE if the file cannot be written. */
-lapse_result page_write_html(const struct page *page, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
-/* The schema is "lapse-bench-report/1". `path` "-" is standard output. */
-lapse_result page_write_json(const struct page *page, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
+/* Prints one line about a row. */
+void page_print_row(FILE *out, const json_t *row);
+/* Prints the verdict, and the reason for each row that did not pass. */
+void page_print_verdict(FILE *out, const json_t *result);
 
 #endif

@@ -1,17 +1,12 @@
-/* The inline SVG plots of page.h. Latencies are on a logarithmic axis, and each stage has a colour and a shape. */
+/* Draws the plot of `lapse-bench report`. */
 #ifndef LAPSE_BENCH_REPORT_PAGE_PLOT_H
 #define LAPSE_BENCH_REPORT_PAGE_PLOT_H
 
-#include "bench/report/page.h"
+#include <jansson.h>
+#include <stdio.h>
 
-#define PAGE_LABEL_SIZE 128
-
-/* Writes the run's system and fault, such as "etcd (tuned): leader frozen". */
-void page_run_label(const struct page *page, const struct report *run, char label[PAGE_LABEL_SIZE]);
-
-/* Draws a row for each run, with the median and the maximum of each stage. */
-void page_plot_stages(FILE *out, const struct page *page);
-/* Draws the latency of each revocation of `run` over time, with faults and elections. */
-void page_plot_timeline(FILE *out, const struct page *page, const struct report *run);
+/* Writes an SVG element with one line for each row except those of the capacity curve, grouped by fault. It is a valid
+ * file by itself, and takes the colours of a page that contains it. */
+void page_plot(FILE *out, const json_t *result);
 
 #endif

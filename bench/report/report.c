@@ -169,19 +169,11 @@ void report_setting_text(struct report *report, const char *name, const char *va
     entry->text = mem_strdup(value);
 }
 
-struct samples *report_find_samples(const struct report *report, const char *name)
+struct samples *report_samples(struct report *report, const char *name, const char *what)
 {
     for (size_t i = 0; i < report->n_sets; i++)
         if (strcmp(report->sets[i]->name, name) == 0)
             return &report->sets[i]->samples;
-    return NULL;
-}
-
-struct samples *report_samples(struct report *report, const char *name, const char *what)
-{
-    struct samples *found = report_find_samples(report, name);
-    if (found != NULL)
-        return found;
     struct report_set *set = mem_calloc(1, sizeof *set);
     *GROW(report->sets, report->n_sets) = set;
     set->name = mem_strdup(name);
@@ -198,19 +190,6 @@ void report_value(struct report *report, const char *name, const char *what, con
         }
     *GROW(report->figures, report->n_figures) =
         (struct report_figure){mem_strdup(name), mem_strdup(what), mem_strdup(unit), value};
-}
-
-double report_value_of(const struct report *report, const char *name)
-{
-    for (size_t i = 0; i < report->n_figures; i++)
-        if (strcmp(report->figures[i].name, name) == 0)
-            return report->figures[i].value;
-    return 0;
-}
-
-void report_count(struct report *report, const char *name, const char *what, uint64_t n)
-{
-    report_value(report, name, what, "", report_value_of(report, name) + (double)n);
 }
 
 /* Estimates a percentile as Prometheus' histogram_quantile does, assuming that values are evenly spread within a
@@ -238,19 +217,11 @@ void report_part(struct report *report, const char *name, const char *what, cons
                                        bucket_percentile_ms(buckets, n, 99)};
 }
 
-const struct report_series *report_find_series(const struct report *report, const char *name)
+static struct report_series *series_of(struct report *report, const char *name)
 {
     for (size_t i = 0; i < report->n_series; i++)
         if (strcmp(report->series[i].name, name) == 0)
             return &report->series[i];
-    return NULL;
-}
-
-static struct report_series *series_of(struct report *report, const char *name)
-{
-    const struct report_series *found = report_find_series(report, name);
-    if (found != NULL)
-        return &report->series[found - report->series];
     struct report_series *series = GROW(report->series, report->n_series);
     *series = (struct report_series){.name = mem_strdup(name)};
     return series;
@@ -268,10 +239,10 @@ void report_point(struct report *report, const char *name, int64_t at_ns, int64_
     series->latency_ns[series->n++] = latency_ns;
 }
 
-void report_moment(struct report *report, const char *name, enum report_mark mark, int64_t at_ns, const char *what)
+void report_moment(struct report *report, const char *name, int64_t at_ns, const char *what)
 {
     struct report_series *series = series_of(report, name);
-    *GROW(series->moments, series->n_moments) = (struct report_moment_entry){mark, at_ns, mem_strdup(what)};
+    *GROW(series->moments, series->n_moments) = (struct report_moment_entry){at_ns, mem_strdup(what)};
 }
 
 void report_note(struct report *report, const char *format, ...)

@@ -39,10 +39,6 @@ void report_setting_text(struct report *report, const char *name, const char *va
 struct samples *report_samples(struct report *report, const char *name, const char *what);
 /* Sets a single figure, for example report_value(r, "acknowledged_per_s", "acknowledged writes", "1/s", 21000). */
 void report_value(struct report *report, const char *name, const char *what, const char *unit, double value);
-/* Adds `n` to a figure that counts something, and creates that figure if necessary. */
-void report_count(struct report *report, const char *name, const char *what, uint64_t n);
-/* Returns a figure's value, or 0 if there is no such figure. */
-double report_value_of(const struct report *report, const char *name);
 /* report_part adds a component of the latency for which only a histogram is available, with the buckets of
  * base/histogram.h. Its percentiles are therefore estimates. An empty histogram is ignored. */
 #define REPORT_BUCKETS (HISTOGRAM_BOUNDS + 1)
@@ -50,9 +46,8 @@ void report_part(struct report *report, const char *name, const char *what, cons
 /* Adds a point to a time series, for plots. `at_ns` is relative to the series' reference event, and is negative before
  * it. */
 void report_point(struct report *report, const char *series, int64_t at_ns, int64_t latency_ns);
-enum report_mark { REPORT_FAULT, REPORT_ELECTION, REPORT_OTHER };
-/* Marks an event in a series, such as "leader killed". */
-void report_moment(struct report *report, const char *series, enum report_mark mark, int64_t at_ns, const char *what);
+/* Marks an event in a series, such as "first deadline". */
+void report_moment(struct report *report, const char *series, int64_t at_ns, const char *what);
 /* Adds a note for the reader, such as "3 watchers were disconnected". */
 void report_note(struct report *report, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Marks the run as incomplete, with the reason. */

@@ -29,7 +29,6 @@ struct report_setting_entry {
 };
 
 struct report_moment_entry {
-    enum report_mark mark;
     int64_t at_ns;
     char *what;
 };
@@ -67,12 +66,10 @@ struct report {
 };
 
 void report_machine_read(struct report_machine *machine);
-json_t *report_json(struct report *report);
+json_t *report_machine_json(const struct report_machine *machine);
+json_t *report_parts_json(const struct report *report);
 /* Writes `json` to `path` ("-": standard output) and releases it. */
 lapse_result report_dump_json(json_t *json, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
-/* Return the samples or the series with this name, or NULL. */
-struct samples *report_find_samples(const struct report *report, const char *name);
-const struct report_series *report_find_series(const struct report *report, const char *name);
 double report_ms(int64_t ns);
 double samples_mean_ms(const struct samples *samples);
 

@@ -18,7 +18,7 @@ static json_t *system_json(const struct report *report)
                      report->tuning, "flags", report->flags, "nodes", (json_int_t)report->nodes);
 }
 
-static json_t *machine_json(const struct report_machine *machine)
+json_t *report_machine_json(const struct report_machine *machine)
 {
     return json_pack("{s:I,s:s,s:s,s:I,s:s}", "cores", (json_int_t)machine->cores, "processor", machine->processor,
                      "kernel", machine->kernel, "memory_bytes", (json_int_t)machine->memory_bytes, "file_system",
@@ -77,7 +77,7 @@ static json_t *series_json(const struct report_series *series)
     return json_pack("{s:s,s:o,s:o}", "unit", "ms", "points", points, "moments", moments);
 }
 
-static json_t *parts_json(const struct report *report)
+json_t *report_parts_json(const struct report *report)
 {
     json_t *parts = json_object();
     for (size_t i = 0; i < report->n_parts; i++) {
@@ -89,7 +89,7 @@ static json_t *parts_json(const struct report *report)
     return parts;
 }
 
-json_t *report_json(struct report *report)
+static json_t *report_json(struct report *report)
 {
     json_t *sets = json_object(), *figures = json_object(), *series = json_object(), *notes = json_array();
     for (size_t i = 0; i < report->n_sets; i++)
@@ -106,9 +106,9 @@ json_t *report_json(struct report *report)
         json_array_append_new(notes, json_string(report->notes[i]));
     return json_pack("{s:s,s:s,s:s,s:s,s:o,s:o,s:o,s:o,s:o,s:o,s:o,s:o,s:o}", "schema", "lapse-bench/1", "scenario",
                      report->scenario, "time", report->time, "benchmark", lapse_version(), "system",
-                     system_json(report), "machine", machine_json(&report->machine), "settings", settings_json(report),
-                     "partial", text_or_null(report->partial), "samples", sets, "values", figures, "parts",
-                     parts_json(report), "series", series, "notes", notes);
+                     system_json(report), "machine", report_machine_json(&report->machine), "settings",
+                     settings_json(report), "partial", text_or_null(report->partial), "samples", sets, "values",
+                     figures, "parts", report_parts_json(report), "series", series, "notes", notes);
 }
 
 lapse_result report_write_json(struct report *report, const char *path, struct lapse_error *error)

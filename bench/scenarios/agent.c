@@ -139,7 +139,7 @@ static lapse_result programs_find(struct web *web, struct lapse_error *error)
     if (!process_find("nginx", web->nginx))
         return lapse_fail(error, LAPSE_NOT_FOUND,
                           "the agent scenario requires nginx: install the package nginx-light (or nginx)");
-    if (!process_find_lapse(web->lapse))
+    if (!process_find_own("client", "lapse", web->lapse))
         return lapse_fail(
             error, LAPSE_NOT_FOUND,
             "the agent scenario requires the lapse command: build it with this program, or add it to PATH");

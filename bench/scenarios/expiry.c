@@ -218,8 +218,8 @@ static void note_burst(struct expiry *x, uint32_t n_others)
     }
     for (uint32_t i = 0; i < n_others; i++)
         note_other(x, &x->writes[i], end_ns);
-    report_moment(report, "other_writes", REPORT_OTHER, 0, "first deadline");
-    report_moment(report, "other_writes", REPORT_OTHER, end_ns - x->window_ns, "last event");
+    report_moment(report, "other_writes", 0, "first deadline");
+    report_moment(report, "other_writes", end_ns - x->window_ns, "last event");
     report_value(report, "burst_took", "from the first deadline to the last event", "s",
                  (double)(end_ns - x->window_ns) / 1e9);
     if (x->created_late > 0)
@@ -344,7 +344,7 @@ const struct scenario scenario_expiry = {
     .summary = "delay from a deadline to its expiry event, for single deadlines and for many in one second",
     .flags = "--rounds --items --preload --rate --plots",
     .endpoint_flags = "--rounds --items --preload --rate --plots",
-    .needs = NEEDS_EXPIRY | NEEDS_WATCH,
+    .needs = NEEDS_EXPIRY,
     .check = validate_settings,
     .run = run_expiry,
 };

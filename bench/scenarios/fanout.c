@@ -8,7 +8,7 @@
 #include <time.h>
 
 #include "bench/scenarios/scenario.h"
-#include "bench/scenarios/spread.h"
+#include "bench/scenarios/propagation.h"
 #include "bench/scenarios/steady.h"
 
 #define BACKGROUND_RATE 50u
@@ -78,27 +78,27 @@ static lapse_result measure_fanout(struct bench *bench, uint32_t leader, struct 
 {
     const struct bench_settings *settings = &bench->settings;
     uint32_t n = settings->warmup + settings->writes;
-    const struct spread_options options = {leader, settings->subscribers, settings->warmup, settings->writes,
-                                           settings->rate};
+    const struct propagation_options options = {leader, settings->subscribers, settings->warmup, settings->writes,
+                                                settings->rate};
     const struct steady_options others = {leader, n, BACKGROUND_ITEMS, settings->background};
-    struct spread *spread = NULL;
+    struct propagation *propagation = NULL;
     struct steady *steady = NULL;
     uint64_t failed = 0, before = sum_resident_bytes(bench), cpu[2];
-    lapse_result result = spread_open(bench, &options, &spread, error);
+    lapse_result result = propagation_open(bench, &options, &propagation, error);
     if (lapse_is_ok(result)) {
         note_memory(bench, before);
         result = steady_start(bench->system, bench->writers, &others, &steady, error);
     }
     if (lapse_is_ok(result)) {
         cpu_used(bench, cpu);
-        result = spread_run(spread, error);
+        result = propagation_run(propagation, error);
         note_cpu(bench, cpu);
     }
     if (steady != NULL)
         steady_stop(steady, report_samples(bench->report, "other_ack", "latency of concurrent writes"), &failed);
     if (failed > 0)
         report_note(bench->report, "%" PRIu64 " of the concurrent writes failed", failed);
-    spread_close(spread);
+    propagation_close(propagation);
     return result;
 }
 
@@ -123,7 +123,6 @@ const struct scenario scenario_fanout = {
     .summary = "delivery time to thousands of watchers, latency of concurrent writes, and memory per connection",
     .flags = "--subscribers --writes --warmup --rate --background --plots",
     .endpoint_flags = "--subscribers --writes --warmup --rate --background --plots",
-    .needs = NEEDS_WATCH,
     .check = validate_settings,
     .run = run_fanout,
 };

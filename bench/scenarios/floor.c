@@ -25,6 +25,7 @@
 #define FILE_BYTES (16u * 1024 * 1024)
 #define VOTERS 3
 #define QUORUM 2
+#define COMMIT_ROUNDS 30
 #define PAUSE_NS 1000000
 
 /* --- children ----------------------------------------------------------------------------------------------------- */
@@ -274,6 +275,26 @@ lapse_result floor_round_trips(struct floor_run *run, struct lapse_error *error)
     close(fd);
     close(listener);
     floor_child_end(&child);
+    return result;
+}
+
+lapse_result floor_measure_commit(struct bench *bench, double *ms, struct lapse_error *error)
+{
+    struct floor_run run = {.bench = bench, .rounds = COMMIT_ROUNDS};
+    lapse_result result = directory_make(run.dir, error);
+    if (!lapse_is_ok(result))
+        return result;
+    bench->report = report_new("floor", NULL);
+    result = quorum_syncs(&run, error);
+    if (lapse_is_ok(result))
+        result = floor_round_trips(&run, error);
+    *ms = (double)(samples_percentile(report_samples(bench->report, "quorum_sync", ""), 0) +
+                   samples_percentile(report_samples(bench->report, "round_trip", ""), 0)) /
+          BENCH_NS_PER_MS;
+    progress_end();
+    report_free(bench->report);
+    bench->report = NULL;
+    directory_remove(run.dir);
     return result;
 }
 

@@ -29,6 +29,10 @@ bool floor_receive(int fd);
 /* Sleeps, so that rounds have the pace of single requests. */
 void floor_pause(void);
 
+/* Measures the lowest possible time of one commit, in ms: the fastest sync by a quorum plus the fastest round trip.
+ * There must be no other threads. */
+lapse_result floor_measure_commit(struct bench *bench, double *ms, struct lapse_error *error) LAPSE_MUST_USE;
+
 lapse_result floor_syncs(struct floor_run *run, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result floor_round_trips(struct floor_run *run, struct lapse_error *error) LAPSE_MUST_USE;
 /* Measures the fan-out to `n` connections, from three processes to one thread of this process. */

@@ -8,7 +8,7 @@
 #include "bench/lapse/cluster.h"
 #include "bench/lapse/points.h"
 #include "bench/scenarios/scenario.h"
-#include "bench/scenarios/spread.h"
+#include "bench/scenarios/propagation.h"
 
 #define POINTS 1000u
 #define POINTS_BRIEF 10u
@@ -19,9 +19,7 @@
 static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
     struct bench_settings *settings = &bench->settings;
-    if (settings->fault != NULL && (strcmp(settings->fault, "partition") == 0 || strcmp(settings->fault, "none") == 0))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--fault must be kill, freeze or stop for this scenario, not %s", settings->fault);
+    (void)error;
     if (settings->points == 0)
         settings->points = settings->brief ? POINTS_BRIEF : POINTS;
     if (settings->lease == 0)
@@ -78,13 +76,13 @@ static void measure_idle(struct bench *bench)
 
 static lapse_result revoke_all(struct bench *bench, uint32_t leader, struct lapse_error *error)
 {
-    const struct spread_options options = {.node = leader, .writes = bench->settings.writes};
-    struct spread *spread = NULL;
+    const struct propagation_options options = {.node = leader, .writes = bench->settings.writes};
+    struct propagation *propagation = NULL;
     uint64_t cpu_us = system_cpu_us(bench->system);
-    lapse_result result = spread_open(bench, &options, &spread, error);
+    lapse_result result = propagation_open(bench, &options, &propagation, error);
     if (lapse_is_ok(result))
-        result = spread_run(spread, error);
-    spread_close(spread);
+        result = propagation_run(propagation, error);
+    propagation_close(propagation);
     report_value(bench->report, "revoke_cpu", "CPU time of the nodes per revocation", "ms",
                  (double)(system_cpu_us(bench->system) - cpu_us) / 1e3 / bench->settings.writes);
     return result;

@@ -9,7 +9,7 @@
 #include "bench/lapse/parts.h"
 #include "bench/lapse/points.h"
 #include "bench/scenarios/scenario.h"
-#include "bench/scenarios/spread.h"
+#include "bench/scenarios/propagation.h"
 #include "bench/scenarios/steady.h"
 
 /* Maximum duration of the background writes, at the requested rate. */
@@ -71,26 +71,26 @@ static lapse_result points_open(struct bench *bench, struct lapse_points **point
 static lapse_result measure_revocations(struct bench *bench, uint32_t leader, struct lapse_error *error)
 {
     const struct bench_settings *settings = &bench->settings;
-    const struct spread_options options = {leader, settings->subscribers, settings->warmup, settings->writes,
-                                           settings->rate};
+    const struct propagation_options options = {leader, settings->subscribers, settings->warmup, settings->writes,
+                                                settings->rate};
     const struct steady_options others = {leader, settings->warmup + settings->writes, background_items(settings),
                                           settings->background};
-    struct spread *spread = NULL;
+    struct propagation *propagation = NULL;
     struct steady *steady = NULL;
     uint64_t failed = 0;
-    lapse_result result = spread_open(bench, &options, &spread, error);
+    lapse_result result = propagation_open(bench, &options, &propagation, error);
     if (lapse_is_ok(result) && settings->background > 0)
         result = steady_start(bench->system, bench->writers, &others, &steady, error);
     if (lapse_is_ok(result)) {
         struct parts *parts = parts_begin(bench->system);
-        result = spread_run(spread, error);
+        result = propagation_run(propagation, error);
         parts_end(parts, bench->report);
     }
     if (steady != NULL)
         steady_stop(steady, report_samples(bench->report, "background", "latency of other writes"), &failed);
     if (failed > 0)
         report_note(bench->report, "%llu other writes failed", (unsigned long long)failed);
-    spread_close(spread);
+    propagation_close(propagation);
     return result;
 }
 
@@ -115,7 +115,6 @@ const struct scenario scenario_revocation = {
     .summary = "time from a revocation to its acknowledgement, and to the first, median and last watcher",
     .flags = "--subscribers --writes --warmup --rate --background --until --plots",
     .endpoint_flags = "--subscribers --writes --warmup --rate --background --until --metrics --plots",
-    .needs = NEEDS_WATCH,
     .check = validate_settings,
     .run = run_revocation,
 };

@@ -16,8 +16,6 @@ lapse_result bench_start_system(struct bench *bench, struct lapse_error *error)
     progress("starting nodes", 0, 0);
     lapse_result result = kind->start(&bench->options, &bench->system, error);
     progress_end();
-    bench->started_ns = bench_now_ns();
-    bench->next_item = 0;
     return result;
 }
 
@@ -68,8 +66,6 @@ lapse_result bench_run_scenario(struct bench *bench, const struct scenario *scen
     bench_loop_stop(bench->writers);
     bench_loop_stop(bench->watchers);
     note_limits(bench->report, bench->system);
-    if (bench->system != NULL && bench->system->note != NULL)
-        report_note(bench->report, "%s", bench->system->note);
     if (!lapse_is_ok(result) && result.code != LAPSE_CANCELLED && bench->system != NULL && has_died(bench, &death))
         *error = death;
     if (!lapse_is_ok(result))

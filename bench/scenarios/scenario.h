@@ -5,6 +5,11 @@
 #include "bench/harness/system.h"
 #include "bench/report/report.h"
 
+/* The thresholds of `report`; see bench/profiles/verdict.h. */
+struct bench_targets {
+    uint32_t p50_ms, p99_ms, kill_ms, freeze_ms, denials, terminations;
+};
+
 /* Settings from the command line. A scenario uses those that its help lists. 0 or NULL selects the scenario's
  * default. */
 struct bench_settings {
@@ -14,24 +19,25 @@ struct bench_settings {
     uint32_t points;     /* Number of enforcement points. */
     uint32_t lease;      /* Lease of each enforcement point, in ms. */
     uint32_t preload;    /* --preload: number of other items, with distant deadlines. */
-    /* For `revocation` and `failover` on Lapse, the level that a call waits for: committed, received or enforced. */
+    /* For `revocation` on Lapse, the level that a call waits for: committed, received or enforced. */
     const char *wait;
-    const char *fault; /* The fault: kill, freeze or partition for `failover`, and kill, freeze or stop for `points`. */
-    const char *victim; /* For `failover` and `points`, the node that fails: leader or follower. */
-    bool no_peers;      /* For `report`: measure only Lapse. */
-    bool has_warmup;    /* --warmup was given, so 0 means no warm-up. */
-    bool brief;         /* A short functional check, whose figures are meaningless. */
+    const char *fault, *victim; /* For `points`: kill, freeze or stop, and leader or follower. */
+    /* For `report`: the profiles and the faults, separated by commas, the tuning if one was given, and the path of the
+     * points' library. */
+    const char *profiles, *faults, *tuning, *library;
+    struct bench_targets targets;
+    bool has_warmup; /* --warmup was given, so 0 means no warm-up. */
+    bool brief;      /* A short functional check, whose figures are meaningless. */
 };
 
 struct bench {
     struct bench_settings settings;
     struct system_options options;
-    const char *json, *html, *pki; /* Paths from the command line; each may be NULL. */
+    const char *json, *html, *svg, *markdown, *from, *pki; /* Paths from the command line; each may be NULL. */
     const struct system_kind *kind;
     struct system *system; /* NULL for scenarios that measure only the machine. */
-    int64_t started_ns;    /* When the system was started. */
-    uint32_t next_item;    /* The first unused item, for scenarios that run on one system several times. */
-    int64_t deadline_ns;   /* `failover` starts no round that would end after this time; 0: no limit. */
+    const char *command;   /* The command line, for reports. */
+    int exit_code;         /* The exit code after a run without an error. */
     struct bench_loop *writers, *watchers;
     struct report *report; /* Keeps the results so far if a scenario fails. */
 };
@@ -41,8 +47,7 @@ enum scenario_needs {
     NEEDS_LAPSE = 2,
     NEEDS_EXPIRY = 4,
     NEEDS_FAIL_OVER = 8,
-    NEEDS_WATCH = 16,
-    NEEDS_THREE_NODES = 32
+    NEEDS_THREE_NODES = 16
 };
 
 struct scenario {
@@ -61,9 +66,9 @@ struct scenario {
 };
 
 extern const struct scenario scenario_revocation, scenario_fanout, scenario_floor, scenario_throughput, scenario_expiry,
-    scenario_failover, scenario_overrun, scenario_memory, scenario_restart, scenario_check, scenario_agent,
-    scenario_database, scenario_points;
-extern const struct scenario command_report, command_setup, command_teardown;
+    scenario_overrun, scenario_memory, scenario_restart, scenario_check, scenario_agent, scenario_database,
+    scenario_points;
+extern const struct scenario command_report, command_render, command_setup, command_teardown;
 
 /* Starts bench->kind with bench->options, or connects to the running cluster that they name. */
 lapse_result bench_start_system(struct bench *bench, struct lapse_error *error) LAPSE_MUST_USE;

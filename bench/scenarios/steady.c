@@ -6,8 +6,6 @@
 #include "base/check.h"
 #include "bench/harness/pacer.h"
 
-#define NS_PER_S 1000000000LL
-
 struct steady_write {
     struct steady *steady;
     int64_t due_ns;
@@ -29,7 +27,7 @@ struct steady {
 
 static int64_t due_of(const struct steady *steady, uint32_t i)
 {
-    return steady->begin_ns + (int64_t)((double)i * NS_PER_S / steady->options.rate);
+    return steady->begin_ns + (int64_t)((double)i * BENCH_NS_PER_S / steady->options.rate);
 }
 
 static void on_done(void *arg, const struct lapse_error *error)

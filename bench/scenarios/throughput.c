@@ -13,10 +13,9 @@
 #include "bench/scenarios/scenario.h"
 
 #define CONNECTIONS 4u
-#define NS_PER_S 1000000000LL
 #define ITEMS 1000000u
 /* Warm-up time at the start of a run. Writes are measured only afterwards, when connections and caches are warm. */
-#define WARM_UP_NS (NS_PER_S / 2)
+#define WARM_UP_NS (BENCH_NS_PER_S / 2)
 #define DRAIN_MS 30000
 
 struct load;
@@ -103,7 +102,7 @@ static void start_workers(void *arg)
     struct load *load = arg;
     load->begin_ns = bench_now_ns();
     load->warm_ns = load->begin_ns + (load->bench->settings.brief ? 0 : WARM_UP_NS);
-    load->end_ns = load->warm_ns + load->bench->settings.seconds * NS_PER_S;
+    load->end_ns = load->warm_ns + load->bench->settings.seconds * BENCH_NS_PER_S;
     for (uint32_t i = 0; i < load->n_workers; i++)
         send_next_write(&load->workers[i]);
 }

@@ -31,7 +31,7 @@
 /* Encoded records are written to the disk in pieces of about this size. */
 #define LOG_WRITE_BYTES (1024u * 1024)
 /* Number of zeros that are written ahead of the records at a time. The first write to preallocated space changes the
- * file's metadata, which the next sync must also write (docs/reference/performance.md). */
+ * file's metadata, which the next sync must also write (see lapse-bench floor). */
 #define LOG_ZEROS_BYTES (128u * 1024)
 
 struct snapshot_id {

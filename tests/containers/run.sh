@@ -20,6 +20,7 @@ log=$images_cache/build.log
 : >"$log"
 run_step "$log" "Building the substitute for the PostgreSQL image" images_build_postgres
 run_step "$log" "Building the image lapse" images_build enforcement localhost/lapse
+run_step "$log" "Building the image lapse-bench" images_build bench localhost/lapse-bench
 run_step "$log" "Building the image lapse-demo" images_build demo localhost/lapse-demo
 
 # In a network namespace, Podman does not change the machine's firewall, and the documented ports are free.

@@ -290,7 +290,7 @@ class Images(unittest.TestCase):
     def test_they_run_as_non_root_have_no_shell_and_propagate_exit_codes(self):
         on_host(documented("podman build").replace("podman build", 'podman build --build-arg "BASE_IMAGE=$BASE_IMAGE"'))
         start = ("podman", "run", "--rm", "--read-only", "--network", "none")
-        for image in "localhost/lapse-node", "localhost/lapse":
+        for image in "localhost/lapse-node", "localhost/lapse", "localhost/lapse-bench":
             with self.subTest(image):
                 self.assertEqual(
                     run("podman", "image", "inspect", "--format", "{{.Config.User}}", image).stdout.strip(),

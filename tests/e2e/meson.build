@@ -42,11 +42,15 @@ oidc_probe = executable('oidc-probe', 'login/oidc_probe.c', implicit_include_dir
 test('issuers', python, args: [files('login/test_issuers.py')], suite: 'e2e', timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: oidc_probe)
 
+# A guard that leaves sessions open, which the benchmark must detect.
+faulty_guard = shared_module('faulty-guard', 'faulty_guard.c', client_rpc[0], implicit_include_directories: false,
+  link_with: liblapse, include_directories: include_directories('../../client'))
+
 # Tests with real clusters and a third-party client. They mostly wait, so several run in parallel. The longest ones start first.
-e2e_long = ['durable', 'guarantee', 'bench', 'audit', 'guard', 'pam', 'webhooks', 'bench_links', 'documents', 'proxy', 'login', 'probe', 'failover',
+e2e_long = ['durable', 'guarantee', 'bench', 'bench_report', 'audit', 'guard', 'pam', 'webhooks', 'bench_links', 'documents', 'proxy', 'login', 'probe', 'failover',
   'probe_databases', 'provisioner', 'provisioner_mariadb', 'provisioner_program', 'proxy_proof', 'proxy_outage', 'proxy_recovery']
 # The number of parallel parts into which each long file is split. See load_tests in harness.py.
-e2e_parts = {'audit': 2, 'bench': 3, 'bench_links': 3, 'documents': 3, 'guarantee': 3, 'guard': 2, 'login': 2, 'pam': 3, 'proxy': 2, 'webhooks': 2}
+e2e_parts = {'audit': 2, 'bench': 2, 'bench_report': 2, 'bench_links': 3, 'documents': 3, 'guarantee': 3, 'guard': 2, 'login': 2, 'pam': 3, 'proxy': 2, 'webhooks': 2}
 e2e_tests = e2e_long + [
   'grant_lifecycle', 'backup', 'reload', 'run', 'connect', 'offers', 'proxy_attacks', 'tutorial', 'long_timeout', 'watch', 'never_late', 'wrong_clocks', 'unavailable_node', 'regions', 'bad_input', 'membership', 'discovery', 'standby', 'barrier', 'exposures', 'command_line', 'executables', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'conformance', 'multipath', 'programs', 'upgrade',
   'apply', 'migration', 'preview_releases', 'no_match', 'plan', 'admin_roles', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'remaining_access', 'evaluation', 'offboard',
@@ -62,7 +66,7 @@ e2e_folders = {
 }
 # These tests run without sanitizers, because other sanitized tests cover the same code. The simulator and the store's unit tests cover
 # authorization. Tests that use faketime are also listed, because both faketime and the sanitizers must be the first library loaded.
-e2e_once = ['bench', 'certificates', 'command_line', 'console', 'console_company', 'console_connect', 'documents', 'probe_results', 'evidence', 'executables', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'long_timeout', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'messages', 'wrong_clocks'] + e2e_folders['governance']
+e2e_once = ['bench', 'bench_report', 'certificates', 'command_line', 'console', 'console_company', 'console_connect', 'documents', 'probe_results', 'evidence', 'executables', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'long_timeout', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'messages', 'wrong_clocks'] + e2e_folders['governance']
 # With -v, unittest prints the reason for each skipped case, which tests/run.py reports.
 foreach name : e2e_tests
   folder = ''
@@ -75,7 +79,7 @@ foreach name : e2e_tests
     test(name.replace('_', ' ') + (parts > 1 ? ' @0@'.format(part) : ''), python, args: [files(folder + 'test_@0@.py'.format(name)), '-v'],
       suite: suites, timeout: 1800, priority: name in e2e_long ? 1 : 0,
       env: ['LAPSE_BUILD=' + meson.project_build_root(), 'LAPSE_PART=@0@/@1@'.format(part, parts)],
-      depends: [lapsed, lapsed_next, lapse_exe, guard_probe, pam_lapse, lapse_bench])
+      depends: [lapsed, lapsed_next, lapse_exe, guard_probe, pam_lapse, lapse_bench, faulty_guard])
   endforeach
 endforeach
 
@@ -88,9 +92,6 @@ test('proxy protocol', python, args: [files('test_proxy_protocol.py'), '-v'], su
 test('store bench', store_bench, args: ['--grants', '2000'], suite: ['e2e', 'once'], timeout: 900)
 test('many points', many_points_bench, args: ['5000'], suite: ['e2e', 'once'], timeout: 900)
 test('many points, all that a cluster takes', many_points_bench, suite: ['e2e', 'once', 'long'], timeout: 3600)
-# Tests scripts/bench-peers with a fake lapse-bench, so sanitizers would find nothing.
-test('bench peers', python, args: [files('test_bench_peers.py'), '-v'], suite: ['e2e', 'once'], timeout: 1800,
-  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: lapse_bench)
 test('minimal build', python, args: [files('test_minimal_build.py')], suite: ['e2e', 'once', 'long'], timeout: 1800)
 # Without optimization, the compiler keeps the faults and their stack frames.
 crash_probe = executable('crash-probe', 'crash_probe.c', crash_sources, dependencies: base_dep,

@@ -5,7 +5,6 @@ interruptions.
 The measured figures are not checked, because the machine may be busy."""
 
 import contextlib
-import html
 import json
 import os
 import pathlib
@@ -19,7 +18,6 @@ import sys
 import tempfile
 import time
 import unittest
-import xml.etree.ElementTree
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "servers"))
 
@@ -39,7 +37,6 @@ from harness import (
 
 BENCH = BUILD / "bench" / "lapse-bench"
 USAGE = 64
-STAGES = ["committed", "subscriber", "permit", "enforced"]
 
 # The samples and the values that each scenario must report.
 SCENARIOS = {
@@ -49,7 +46,6 @@ SCENARIOS = {
         ["single_lateness", "single_lateness_least", "burst_lateness", "writes_before", "writes_during"],
         ["burst_took", "elections", "loop_max"],
     ),
-    "failover": (["gap", *STAGES], ["needless_elections", "expired_leases"]),
     "overrun": (["outlived", "last_permit"], ["permits_after_deadline", "permit_checks"]),
     "throughput": ([], ["acknowledged_per_s", "cpu_per_write"]),
     "memory": ([], ["resident", "per_item", "accounted_per_item"]),
@@ -189,7 +185,6 @@ class BenchTest(unittest.TestCase):
             "overrun": self.no_permit_outlives_its_deadline_when_the_leader_dies,
             "memory": self.the_schema_is_documented,
             "revocation": self.check_latency_breakdown,
-            "failover": self.check_leader_killed,
         }.get(scenario, lambda report: None)(report)
 
     def no_permit_outlives_its_deadline_when_the_leader_dies(self, report):
@@ -209,70 +204,6 @@ class BenchTest(unittest.TestCase):
         report = self.measure("revocation", "--until", "enforced", "--writes", 21, "--warmup", 0)
         self.assertEqual(report["parts"]["point"]["n"], 3 * 21)
 
-    def check_failover(self, report, fault):
-        """Asserts that every revocation of one round reached every stage, also at the clients of the node that stayed
-        down."""
-        samples, settings = report["samples"], report["settings"]
-        values = {name: value["value"] for name, value in report["values"].items()}
-        for stage in STAGES:
-            self.assertEqual(samples[stage]["n"], 1, stage)
-            self.assertEqual(samples[f"{stage}_after"]["n"], settings["rate"] * settings["seconds"], stage)
-            self.assertGreaterEqual(samples[f"{stage}_after"]["max"], samples[stage]["max"], stage)
-            self.assertEqual(
-                [what for _, what in report["series"][stage]["moments"]],
-                [fault] + ["new leader observed"] * fault.startswith("leader"),
-            )
-        self.assertLessEqual(samples["permit"]["max"], samples["enforced"]["max"])
-        self.assertLessEqual(samples["gap"]["max"], samples["committed_after"]["max"])
-        self.assertEqual((values["incomplete"], values["permits_after_enforced"]), (0, 0))
-        self.assertEqual(values.get("points_at_victim"), None if fault == "no fault" else settings["points"] / 3)
-
-    def check_leader_killed(self, report):
-        self.check_failover(report, "leader killed")
-
-    def test_failover_without_enforcement_points_has_only_the_first_two_stages(self):
-        report = self.measure("failover", "--fault", "none", "--until", "committed")
-        self.assertEqual(set(report["series"]), {"committed", "subscriber"})
-
-    def read_page(self, directory):
-        """Returns the JSON and the table rows of the page that `report` wrote, after checking that the page is
-        self-contained."""
-        page = (directory / "lapse-bench-report.html").read_text()
-        self.assertNotRegex(page, r"<script|<link|src=|href=|url\(|\b(nan|inf)\b")
-        for plot in re.findall(r"<svg.*?</svg>", page, re.S):
-            xml.etree.ElementTree.fromstring(plot)
-        result = json.loads((directory / "lapse-bench-report.json").read_text())
-        self.assertEqual(result["schema"], "lapse-bench-report/1")
-        self.assertEqual(page.count("<svg"), 1 + len(result["runs"]))
-        self.assertIn(html.escape(result["runs"][0]["machine"]["kernel"]), page)
-        self.assertIn("Not a measurement", page)
-        return result, [re.findall(r"<td[^>]*>(.*?)</td>", row) for row in re.findall(r"<tr>.*?</tr>", page)]
-
-    def test_report_measures_every_fault_and_shows_the_same_figures_as_its_json(self):
-        can_partition = (
-            subprocess.run(
-                ["unshare", "--net", "ip", "link", "add", "br0", "type", "bridge"], capture_output=True
-            ).returncode
-            == 0
-        )
-        verbs = ["frozen", "partitioned", "killed"] if can_partition else ["frozen", "killed"]
-        faults = ["no fault"] + [f"{victim} {verb}" for verb in verbs for victim in ("follower", "leader")]
-        directory = pathlib.Path(self.dir.name)
-        run(BENCH, "report", "--brief", "--no-peers", "--rate", "5", "--points", "3", cwd=directory, env=self.env)
-        result, rows = self.read_page(directory)
-        self.assertEqual((len(result["runs"]), len(result["omissions"])), (len(faults), 0 if can_partition else 1))
-        for fault, report in zip(faults, result["runs"]):
-            with self.subTest(fault):
-                self.check_failover(report, fault)
-                row = next(row for row in rows if row[:1] == [f"lapse: {fault}"])
-                for stage, cell in zip(STAGES, row[1:], strict=True):
-                    self.assertAlmostEqual(float(cell.split()[0]), report["samples"][stage]["p50"], delta=0.51)
-
-    def test_report_rejects_an_unwritable_page_before_it_measures(self):
-        done = self.bench("report", "--html", "/nowhere/page.html", code=1)
-        self.assertIn("/nowhere/page.html", done.stderr)
-        self.assertEqual(done.stdout, "")
-
     @long_run_only
     def test_the_points_of_a_stopped_or_frozen_leader_move_to_other_nodes(self):
         for fault in "stop", "freeze":
@@ -283,14 +214,6 @@ class BenchTest(unittest.TestCase):
         done = self.bench("points", "--brief", "--points", 2, "--lease", "20s", code=1)
         self.assertIn("leases of 14999 ms, not 20000: start them with --limits-lease-ms-max=20000", done.stderr)
 
-    def test_a_partition_without_privileges_is_rejected(self):
-        unprivileged = ["setpriv", "--bounding-set=-sys_admin"] if os.geteuid() == 0 else []
-        done = subprocess.run(
-            [*unprivileged, BENCH, "failover", "--fault", "partition"], capture_output=True, text=True, env=self.env
-        )
-        self.assertEqual(done.returncode, USAGE, done.stderr)
-        self.assertIn("--fault freeze", done.stderr)
-
     def test_each_installed_peer_is_measured_by_the_same_scenario(self):
         here = [
             line.split()[0]
@@ -298,20 +221,12 @@ class BenchTest(unittest.TestCase):
             if line.split()[1].startswith("installed")
         ]
         self.assertIn("lapse", here)
-        for system in [name for name in here[1:] if name != "vault"]:
+        for system in here[1:]:
             with self.subTest(system):
                 report = self.measure("revocation", "--system", system)
                 self.assertEqual(report["system"]["name"], system)
                 self.assertGreater(report["samples"]["last"]["n"], 0)
                 print(f"{system}: ok", flush=True)
-
-    if shutil.which("vault"):  # Debian has no package of Vault, so the test does not count as skipped without it.
-
-        def test_vault_revokes_leases_after_its_leader_is_killed(self):
-            report = self.measure("failover", "--system", "vault", "--tuning", "tuned", "--rounds", 2)
-            self.assertEqual(set(report["series"]), {"committed"})
-            self.assertEqual(report["samples"]["committed_after"]["n"], 20)
-            self.assertIn("new logins failed", " ".join(report["notes"]))
 
     def live(self, cluster):
         """Returns the grants that are pending, approved or active."""
@@ -377,8 +292,7 @@ class BenchTest(unittest.TestCase):
             text=True,
         )
         self.addCleanup(lambda: process.poll() is None and process.kill())
-        begun = "revoking items" if args[0] == "revocation" else "from now on"
-        while begun not in (line := process.stderr.readline()):
+        while "revoking items" not in (line := process.stderr.readline()):
             self.assertNotEqual(line, "", "the benchmark exited before it measured")
         return process
 
@@ -423,9 +337,8 @@ class BenchTest(unittest.TestCase):
             self.assertIn("received by the last watcher", output)
             self.assertNotIn("PARTIAL", output)
             run("bash", "-euc", setup.splitlines()[0], cwd=directory, env=env)
-            run(BENCH, "report", "--brief", "--endpoints", endpoints, "--credentials", "bench", cwd=directory, env=env)
-            result, _ = self.read_page(directory)
-            self.assertEqual(result["runs"][0]["samples"]["enforced"]["n"], 20)
+            flags = "--brief", "--lease", "12s", "--endpoints", endpoints, "--credentials", "bench"
+            self.assertIn("0 of 20 revocations", run(BENCH, "report", *flags, cwd=directory, env=env).stdout)
             run("bash", "-euc", teardown, cwd=directory, env=env)
             self.assertFalse((directory / "bench").exists())
             self.assertEqual(state(), before)
@@ -446,18 +359,6 @@ class BenchTest(unittest.TestCase):
                     )
                 self.assertEqual(sorted(os.listdir(directory)), files)
             self.assertEqual(cluster.said("operator", "cluster", "roles", "list"), roles)
-
-    def test_in_a_running_cluster_the_death_of_the_leader_is_measured(self):
-        with Cluster() as cluster:
-            report = self.while_the_leader_dies(
-                cluster, "failover", "--rate", "20", "--duration", "6s", *self.metrics_of(cluster)
-            )
-            for stage in STAGES:
-                self.assertEqual(report["samples"][stage]["n"], 120, stage)
-            self.assertGreaterEqual(report["values"]["leader_changes"]["value"], 1)
-            self.assertIn("consensus", report["parts"])
-            self.assertEqual(cluster.said("operator", "exposures", "--output", "id"), "")
-            cluster.assert_one_history()
 
     def test_in_a_running_cluster_revocations_continue_when_the_leader_dies(self):
         with Cluster() as cluster:
@@ -524,40 +425,34 @@ class BenchTest(unittest.TestCase):
         for args, words in {
             (): ["scenario"],
             ("flight",): ["flight"],
-            ("failover", "revocation"): ["scenario"],
-            ("failover", "--flight", "3"): ["flight"],
-            ("failover", "--rounds"): ["rounds"],
-            ("failover", "--rounds", "0"): ["rounds", "1"],
-            ("failover", "--rounds", "-1"): ["rounds"],
-            ("failover", "--rounds", "many"): ["rounds", "many"],
-            ("failover", "--nodes", "1"): ["3 nodes"],
-            ("failover", "--nodes", "8"): ["nodes", "7"],
-            ("failover", "--rate", "100000"): ["rate"],
-            ("failover", "--fault", "fire"): ["fault", "fire"],
-            ("failover", "--victim", "everybody"): ["victim", "everybody"],
-            ("failover", "--system", "redis"): ["redis"],
-            ("failover", "--system", "db2"): ["db2"],
+            ("report", "revocation"): ["scenario"],
+            ("report", "--flight", "3"): ["flight"],
+            ("report", "--rounds"): ["rounds"],
+            ("report", "--rounds", "0"): ["rounds", "1"],
+            ("report", "--rounds", "-1"): ["rounds"],
+            ("report", "--rounds", "many"): ["rounds", "many"],
+            ("report", "--nodes", "1"): ["3 nodes"],
+            ("report", "--nodes", "8"): ["nodes", "7"],
+            ("report", "--rate", "100000"): ["rate"],
+            ("report", "--faults", "none,fire"): ["faults", "fire"],
+            ("points", "--victim", "everybody"): ["victim", "everybody"],
+            ("report", "--system", "redis"): ["redis"],
+            ("report", "--system", "db2"): ["db2"],
             ("expiry", "--system", "nats"): ["nats"],
             ("agent", "--system", "etcd"): ["agent"],
-            ("throughput", "--system", "vault"): ["vault", "throughput"],
-            ("failover", "--system", "vault", "--rate", "11"): ["--rate", "10"],
             ("expiry", "--tuning", "warp"): ["warp"],
             ("restart", "--items", "10", "--writes", "100"): ["writes", "items"],
             ("overrun", "--items", "100000"): ["items"],
             ("revocation", "--credentials", "/tmp"): ["endpoints"],
             ("revocation", "--metrics", "127.0.0.1:7402"): ["endpoints"],
-            ("failover", "--endpoints", "127.0.0.1:1", "--fault", "kill"): ["--fault", "with --endpoints"],
-            ("failover", "--endpoints", "127.0.0.1:1", "--rounds", "2"): ["--rounds", "with --endpoints"],
-            ("failover", "--endpoints", "127.0.0.1:1", "--nodes", "5"): ["--nodes", "with --endpoints"],
-            ("failover", "--until", "received"): ["--until", "enforced"],
-            ("failover", "--until", "committed", "--points", "5"): ["--points", "--until enforced"],
-            ("failover", "--points", "2"): ["--points", "each node"],
-            ("failover", "--fault", "none", "--victim", "leader"): ["--victim"],
-            ("failover", "--system", "etcd", "--until", "enforced"): ["--until", "Lapse"],
-            ("failover", "--system", "etcd", "--fault", "partition"): ["etcd", "--fault freeze"],
-            ("failover", "--rate", "5", "--rate", "6"): ["--rate", "twice"],
-            ("failover", "--for", "5s"): ["takes --duration, not --for"],
-            ("failover", "--duration", "1500ms"): ["--duration", "whole number of seconds"],
+            ("report", "--endpoints", "127.0.0.1:1", "--faults", "none"): ["--faults", "with --endpoints"],
+            ("report", "--endpoints", "127.0.0.1:1", "--nodes", "5"): ["--nodes", "with --endpoints"],
+            ("report", "--points", "4"): ["--points", "multiple of 3"],
+            ("report", "--system", "etcd", "--target-p50", "1s"): ["--target-p50", "Lapse"],
+            ("report", "--rate", "5", "--rate", "6"): ["--rate", "twice"],
+            ("report", "--for", "5s"): ["takes --duration, not --for"],
+            ("report", "--duration", "1500ms"): ["--duration", "whole number of seconds"],
+            ("render", "--html", "page.html"): ["--from"],
             ("points", "--lease", "999ms"): ["--lease", "at least 1s"],
             ("fanout", "--until", "enforced"): ["--until", "fanout"],
             ("throughput", "--endpoints", "127.0.0.1:1", "--metrics", "127.0.0.1:2"): ["--metrics", "throughput"],
@@ -566,8 +461,7 @@ class BenchTest(unittest.TestCase):
             ("memory", "--plots", "plots"): ["--plots", "memory"],
             ("floor", "--system", "etcd"): ["--system", "floor"],
             ("report", "--fault", "kill"): ["--fault", "report"],
-            ("report", "--system", "etcd"): ["--system", "report"],
-            ("failover", "--html", "page.html"): ["--html", "failover"],
+            ("memory", "--html", "page.html"): ["--html", "memory"],
             ("setup", "--pki", "pki"): ["--endpoints"],
             ("setup", "--endpoints", "127.0.0.1:1", "--credentials", "bench"): ["--pki"],
             ("teardown", "--endpoints", "127.0.0.1:1", "--json", "-"): ["--json", "teardown"],
@@ -588,7 +482,7 @@ class BenchTest(unittest.TestCase):
         missing = [name for name, line in listed.items() if "not installed" in line]
         for system in missing:
             done = self.bench(
-                "failover" if system == "vault" else "memory",
+                "memory",
                 "--brief",
                 "--system",
                 system,

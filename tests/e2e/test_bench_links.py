@@ -64,11 +64,13 @@ class Nats(unittest.TestCase):
         self.assertEqual(report["notes"], [])
 
     def test_writes_continue_when_the_leader_dies(self):
-        report = self.measure("failover")
-        self.assertGreater(report["samples"]["gap"]["n"], 0)
-        self.assertEqual(
-            report["values"]["incomplete"]["value"], 0, "the dead node's subscriber resumes at another node"
-        )
+        flags = "--brief", "--tuning", "default", "--faults", "leader-killed", "--html", self.dir / "report.html"
+        process = self.start("report", *flags)
+        output = "".join(process.communicate())
+        self.assertEqual(process.returncode, 0, output)
+        (row,) = json.loads(self.json.read_text())["rows"]
+        self.assertGreater(row["first"]["n"], 0)
+        self.assertEqual(row["incomplete"], 0, "the dead node's subscriber resumes at another node")
 
     def test_a_node_failure_produces_a_partial_report(self):
         process = self.start("revocation", "--writes", "1000", "--rate", "50")

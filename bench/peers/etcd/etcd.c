@@ -15,7 +15,8 @@
 
 enum port { CLIENT, PEER, N_PORTS };
 
-/* "tuned" is for failover. "checkpoint" also replicates the remaining time of leases. */
+/* "tuned" has Lapse's heartbeat interval, and its shortest timeout for a silent leader. "checkpoint" replicates the
+ * remaining time of leases. */
 static const char *const tunings[] = {"default", "tuned", "checkpoint", NULL};
 
 static bool is_installed(void)
@@ -103,8 +104,8 @@ static lapse_result read_metric(struct system *system, uint32_t node, const char
 static void add_tuning_flags(const struct system *system, struct peer_args *args)
 {
     if (strcmp(system->tuning, "tuned") == 0) {
-        peer_flag(args, "--heartbeat-interval=20");
-        peer_flag(args, "--election-timeout=200");
+        peer_flag(args, "--heartbeat-interval=10");
+        peer_flag(args, "--election-timeout=50");
     }
     if (strcmp(system->tuning, "checkpoint") == 0) {
         peer_flag(args, "--experimental-enable-lease-checkpoint");
@@ -214,7 +215,7 @@ const struct system_kind kind_etcd = {
     .name = "etcd",
     .package = "etcd-server",
     .tunings = tunings,
-    .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH,
+    .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_FAIL_OVER,
     .ttl_ms_min = 2000, /* etcd's minimum TTL is one and a half election timeouts, rounded up to whole seconds. */
     .ttl_ms_step = 1000,
     .is_installed = is_installed,

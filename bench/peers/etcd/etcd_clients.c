@@ -243,10 +243,12 @@ static void on_keepalive_response(void *arg, struct slice message, const struct 
 {
     struct watcher *watcher = arg;
     (void)message;
-    if (error != NULL && error->code == LAPSE_DEADLINE_EXCEEDED)
-        grpc_link_drop(watcher->link, "keepalive timeout");
-    else
+    if (error == NULL || error->code != LAPSE_DEADLINE_EXCEEDED) {
         watcher->received_ns = bench_now_ns();
+        return;
+    }
+    watcher->all->fleet.peer->system.watcher_timeouts++;
+    grpc_link_drop(watcher->link, "keepalive timeout");
 }
 
 static void on_keepalive_check(uv_timer_t *timer)
@@ -298,7 +300,7 @@ lapse_result etcd_watchers_open(struct system *system, struct bench_loop *loop, 
                                 struct lapse_error *error)
 {
     static const struct peer_fleet_ops ops = {start_watcher, stop_watcher};
-    const struct etcd_system *etcd = etcd_of(system);
+    struct etcd_system *etcd = etcd_of(system);
     struct system_watcher *all = mem_calloc(1, sizeof *all + n * sizeof all->each[0]);
     all->fleet = (struct peer_fleet){.ops = &ops, .peer = &etcd->peer, .loop = loop, .n = n, .node = node};
     all->targets = etcd->targets;

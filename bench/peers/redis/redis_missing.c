@@ -11,5 +11,5 @@ static bool is_installed(void)
 const struct system_kind kind_redis = {.name = "redis",
                                        .package = "redis-server and libhiredis-dev, and build again",
                                        .tunings = tunings,
-                                       .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_WATCH,
+                                       .can = SYSTEM_CAN_EXPIRE,
                                        .is_installed = is_installed};

@@ -125,7 +125,7 @@ lapse_result redis_watchers_open(struct system *system, struct bench_loop *loop,
                                  struct lapse_error *error)
 {
     static const struct peer_fleet_ops ops = {start_watcher, stop_watcher};
-    const struct redis_system *redis = redis_of(system);
+    struct redis_system *redis = redis_of(system);
     struct system_watcher *all = mem_calloc(1, sizeof *all + n * sizeof all->each[0]);
     all->fleet = (struct peer_fleet){.ops = &ops, .peer = &redis->peer, .loop = loop, .n = n, .node = node};
     all->targets = redis->targets;

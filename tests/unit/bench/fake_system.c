@@ -187,7 +187,6 @@ static void fake_watchers_close(struct system_watcher *watchers)
 
 static const struct system_kind kind = {
     .name = "fake",
-    .can = SYSTEM_CAN_WATCH,
     .writer_open = fake_writer_open,
     .writer_close = fake_writer_close,
     .item_make = fake_item_make,

@@ -86,7 +86,7 @@ static struct report *a_report(void)
         samples_add(report_samples(report, "ack", "acknowledged"), ms * MS);
     report_value(report, "acknowledged_per_s", "acknowledged writes", "1/s", 21000.5);
     report_point(report, "latency", -2 * MS, 3 * MS);
-    report_moment(report, "latency", REPORT_FAULT, 0, "kill -9 of the leader");
+    report_moment(report, "latency", 0, "kill -9 of the leader");
     report_note(report, "%d watchers were cut off", 3);
     return report;
 }
@@ -259,6 +259,6 @@ Test(bench, ids_stay_where_they_are_when_more_items_are_reserved)
 Test(bench, systems_are_found_by_name_and_lapse_is_the_first)
 {
     expect_str_eq(system_kinds[0]->name, "lapse");
-    expect_eq(system_find("etcd")->can & SYSTEM_CAN_WATCH, SYSTEM_CAN_WATCH);
+    expect_eq(system_find("etcd")->can & SYSTEM_CAN_FAIL_OVER, SYSTEM_CAN_FAIL_OVER);
     expect_null(system_find("cassandra"));
 }

@@ -256,8 +256,6 @@ Test(bench_pool, the_record_does_not_wait_for_a_node_that_is_left_out)
 {
     struct watcher_times *times = watcher_times_of(1);
     watcher_times_leave_out(times, 2);
-    fake_system_deafen(fake, 3, true);
-    watcher_times_await(times, 3, false);
     send_all();
     expect_eq(missing_of(times, WAIT_TIMEOUT_MS), 0);
     expect(lapse_is_ok(watcher_times_take_in(times, 2, &error)), "%s", error.message);
@@ -277,10 +275,10 @@ Test(bench_pool, the_record_keeps_the_first_delivery_time_of_each_watcher)
     for (uint32_t i = 0; i < ITEMS; i++) {
         expect_lt(watcher_times_first_ns(times, i), between_ns);
         expect_gt(watcher_times_last_ns(times, i), between_ns);
-        watcher_times_await(times, 2, false);
-        expect_lt(watcher_times_last_ns(times, i), between_ns, "the later of two notifications was kept");
-        watcher_times_await(times, 2, true);
     }
+    watcher_times_leave_out(times, 2);
+    for (uint32_t i = 0; i < ITEMS; i++)
+        expect_lt(watcher_times_last_ns(times, i), between_ns, "the later of two notifications was kept");
     watcher_times_close(times);
 }
 

@@ -1,0 +1,147 @@
+#include "bench/profiles/faults.h"
+
+/* A fault lasts until the revocations that were due within this time after its start are complete. */
+#define HOLD_MS 1500
+#define HOLD_BRIEF_MS 200
+#define POLL_MS 10
+#define STOP_TIMEOUT_MS 30000
+#define SYNC_DELAY_MS 200
+
+lapse_result faults_await_revocations(struct workload *workload, int64_t until_ns, struct lapse_error *error)
+{
+    const int64_t exhausted_ns = workload_due_ns(workload, workload->n_revocations);
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < workload->n_revocations && workload_due_ns(workload, i) < until_ns;) {
+        if (workload->ops->is_complete(workload, i)) {
+            i++;
+            continue;
+        }
+        result = bench_check_interrupted(error);
+        if (lapse_is_ok(result))
+            result = system_check(workload->bench->system, error);
+        /* The workload counts the revocations that are still incomplete then. */
+        if (!lapse_is_ok(result) || bench_now_ns() > exhausted_ns)
+            break;
+        bench_pause_ms(POLL_MS);
+    }
+    return result;
+}
+
+static lapse_result hold_fault(const struct round *round, struct lapse_error *error)
+{
+    const int64_t hold_ns = (round->is_brief ? HOLD_BRIEF_MS : HOLD_MS) * BENCH_NS_PER_MS;
+    return faults_await_revocations(round->workload, bench_now_ns() + hold_ns, error);
+}
+
+static struct system *system_of(const struct round *round)
+{
+    return round->workload->bench->system;
+}
+
+static void kill_victim(struct round *round)
+{
+    struct system *system = system_of(round);
+    if (system->kind == &kind_lapse)
+        cluster_refuse_connections(system, round->victim);
+    round->fault_ns = bench_now_ns();
+    process_kill(&system->nodes[round->victim - 1]);
+}
+
+static lapse_result run_kill(struct round *round, struct lapse_error *error)
+{
+    kill_victim(round);
+    const lapse_result result = hold_fault(round, error);
+    return lapse_is_ok(result) ? system_of(round)->kind->restart(system_of(round), round->victim, error) : result;
+}
+
+static lapse_result run_freeze(struct round *round, struct lapse_error *error)
+{
+    struct process *process = &system_of(round)->nodes[round->victim - 1];
+    round->fault_ns = bench_now_ns();
+    process_freeze(process);
+    const lapse_result result = hold_fault(round, error);
+    process_thaw(process);
+    return result;
+}
+
+static lapse_result run_partition(struct round *round, struct lapse_error *error)
+{
+    struct system *system = system_of(round);
+    struct relay *relay = cluster_relay(system);
+    lapse_result result = relay_partition(relay, round->victim, system->nodes[round->victim - 1].pid, error);
+    round->fault_ns = bench_now_ns();
+    if (lapse_is_ok(result))
+        result = hold_fault(round, error);
+    relay_heal(relay);
+    return result;
+}
+
+/* Stops a node with SIGTERM, starts it again, and waits until it has caught up. */
+static lapse_result restart_gracefully(struct system *system, uint32_t node, struct lapse_error *error)
+{
+    cluster_refuse_connections(system, node);
+    process_end(&system->nodes[node - 1], STOP_TIMEOUT_MS);
+    return system->kind->restart(system, node, error);
+}
+
+static lapse_result run_rolling_restart(struct round *round, struct lapse_error *error)
+{
+    struct system *system = system_of(round);
+    lapse_result result = lapse_ok();
+    round->fault_ns = bench_now_ns();
+    for (uint32_t node = 1, leader = 0; node <= system->n_nodes && lapse_is_ok(result); node++) {
+        result = system->kind->leader(system, &leader, error);
+        round->required_elections += leader == node;
+        if (lapse_is_ok(result))
+            result = restart_gracefully(system, node, error);
+    }
+    round->until_ns = bench_now_ns();
+    return result;
+}
+
+/* The filter that delays the syncs also adds latency without a delay, so the nodes get it only for this fault. */
+static lapse_result prepare_slow_disks(struct system *system, struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    cluster_intercept_syncs(system);
+    for (uint32_t node = 1; node <= system->n_nodes && lapse_is_ok(result); node++)
+        result = restart_gracefully(system, node, error);
+    return result;
+}
+
+static lapse_result run_slow_disks(struct round *round, struct lapse_error *error)
+{
+    struct system *system = system_of(round);
+    const int64_t start_ns = bench_now_ns();
+    cluster_delay_syncs(system, SYNC_DELAY_MS);
+    lapse_result result = hold_fault(round, error);
+    /* The leader can have changed because of the slow disks. */
+    if (lapse_is_ok(result))
+        result = system->kind->leader(system, &round->victim, error);
+    if (lapse_is_ok(result)) {
+        kill_victim(round);
+        result = hold_fault(round, error);
+    }
+    cluster_delay_syncs(system, 0);
+    round->fault_ns = start_ns;
+    round->until_ns = bench_now_ns();
+    return lapse_is_ok(result) ? system->kind->restart(system, round->victim, error) : result;
+}
+
+/* A follower detects a silent leader more slowly for a minute after it has been partitioned or restarted, so the faults
+ * that silence the leader come first. */
+const struct fault faults[] = {
+    {"none", "No fault", FAULTS_OF_PEERS, VICTIM_NONE, TARGET_NO_FAULT},
+    {"leader-frozen", "Leader frozen", FAULTS_OF_PEERS, VICTIM_LEADER, TARGET_FREEZE, .run = run_freeze},
+    {"leader-partitioned", "Leader partitioned", FAULTS_OF_IDLE, VICTIM_LEADER, TARGET_FREEZE, .run = run_partition},
+    {"follower-frozen", "Follower frozen", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_FREEZE, .run = run_freeze},
+    {"follower-partitioned", "Follower partitioned", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_FREEZE,
+     .run = run_partition},
+    {"leader-killed", "Leader killed", FAULTS_OF_PEERS, VICTIM_LEADER, TARGET_KILL, .run = run_kill},
+    {"follower-killed", "Follower killed", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_KILL, .run = run_kill},
+    {"rolling-restart", "Rolling restart", FAULTS_OF_PRODUCTION, VICTIM_NONE, TARGET_NONE, .is_long = true,
+     .run = run_rolling_restart},
+    {"slow-disk", "Slow disks, leader killed", FAULTS_OF_PRODUCTION, VICTIM_LEADER, TARGET_NONE, .is_long = true,
+     .sync_delay_ms = SYNC_DELAY_MS, .prepare = prepare_slow_disks, .run = run_slow_disks},
+    {0},
+};

@@ -1,0 +1,382 @@
+#include "bench/profiles/row.h"
+
+#include <math.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "bench/harness/progress.h"
+#include "bench/harness/stall.h"
+#include "bench/lapse/parts.h"
+#include "bench/report/report_internal.h"
+
+/* Duration of the workload before the fault, and after its repair. */
+#define CALM_MS 1000
+#define CALM_BRIEF_MS 200
+/* A round with a fault has enough items for this time. */
+#define ROUND_S_MAX 60
+#define STANDBY_TIMEOUT_MS 10000
+#define POLL_MS 100
+/* In a running cluster, a revocation is slow if it takes this multiple of the usual latency, and longer than the pauses
+ * of a busy disk. */
+#define SLOW_FACTOR 4
+#define SLOW_MS_MIN 50
+#define INCIDENTS_MAX 20
+
+enum cpu_user { CPU_NODES, CPU_POINTS, CPU_GENERATOR, CPU_RELAY, CPU_OTHER, CPU_USERS };
+
+struct row {
+    const struct row_options *options;
+    struct workload *workload;
+    struct system *system;
+    struct relay *relay; /* NULL if the system has none. */
+    char step[48];       /* The progress message. A log file gets only one line for each finished row. */
+    uint32_t rounds;
+    uint64_t revocations;
+    struct samples overlapping[STAGES], later, generator_lags, relay_lags;
+    struct workload_counts counts;
+    int64_t needless_elections, duration_ns, cpu_ns[CPU_USERS];
+    uint32_t points_at_victim, victim_round_trip_ms; /* The sum and the maximum over the rounds. */
+};
+
+/* --- CPU time ----------------------------------------------------------------------------------------------------- */
+
+static int64_t read_rusage_ns(int who)
+{
+    struct rusage usage;
+    CHECK(getrusage(who, &usage) == 0);
+    return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * BENCH_NS_PER_S +
+           (usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * 1000;
+}
+
+/* Returns the time for which the machine's CPUs were busy or taken by the hypervisor, or 0 if it is unknown. */
+static int64_t read_machine_cpu_ns(void)
+{
+    long long ticks[6] = {0}, sum = 0;
+    FILE *file = fopen("/proc/stat", "re");
+    if (file == NULL)
+        return 0;
+    const int n = fscanf(file, "cpu %lld %lld %lld %*d %*d %lld %lld %lld", &ticks[0], &ticks[1], &ticks[2], &ticks[3],
+                         &ticks[4], &ticks[5]);
+    fclose(file);
+    for (int i = 0; i < n; i++)
+        sum += ticks[i];
+    return sum * (BENCH_NS_PER_S / sysconf(_SC_CLK_TCK));
+}
+
+/* Adds the current counters to the row's sums, multiplied by `sign`: -1 at the start of a round, and 1 at its end. */
+static void add_usage(struct row *row, int sign)
+{
+    const struct bench *bench = row->workload->bench;
+    const int64_t own_ns = read_rusage_ns(RUSAGE_SELF);
+    int64_t ns[CPU_USERS];
+    ns[CPU_NODES] = (int64_t)system_cpu_us(row->system) * 1000 + read_rusage_ns(RUSAGE_CHILDREN);
+    ns[CPU_GENERATOR] = bench_loop_cpu_ns(bench->writers) + bench_loop_cpu_ns(bench->watchers);
+    ns[CPU_RELAY] = row->relay == NULL ? 0 : relay_cpu_ns(row->relay);
+    ns[CPU_POINTS] = own_ns - ns[CPU_GENERATOR] - ns[CPU_RELAY];
+    ns[CPU_OTHER] = read_machine_cpu_ns() - own_ns - ns[CPU_NODES];
+    for (int i = 0; i < CPU_USERS; i++)
+        row->cpu_ns[i] += sign * ns[i];
+    row->duration_ns += sign * bench_now_ns();
+    if (row->relay != NULL)
+        relay_collect_lags(row->relay, sign > 0 ? &row->relay_lags : NULL);
+}
+
+/* --- Before a round ----------------------------------------------------------------------------------------------- */
+
+/* Waits until the points have replaced the standby connections that the previous fault has used up. In production,
+ * faults are much further apart than these rounds. After a timeout, the round is measured without them. */
+static void await_standby_connections(const struct row *row)
+{
+    const int64_t until_ns = bench_now_ns() + STANDBY_TIMEOUT_MS * BENCH_NS_PER_MS;
+    for (; bench_now_ns() < until_ns && !bench_interrupted(); bench_pause_ms(POLL_MS)) {
+        double sum = 0, value;
+        for (uint32_t node = 1; node <= row->system->n_nodes; node++)
+            if (lapse_is_ok(row->system->kind->metric(row->system, node, "lapse_standby_connections", &value, NULL)))
+                sum += value;
+        /* The metric also counts the revoking clients, so it could hide a distant point that still has none. */
+        if (sum >= row->options->probes * CLUSTER_DISTANCES &&
+            relay_count_clients(row->relay) >= 2 * row->options->distant_points)
+            return;
+    }
+}
+
+/* Selects the node with the most enforcement points, and moves the leadership to or from it. Points do not return to a
+ * repaired node, so any other choice could fail a node that no point depends on. */
+static lapse_result select_busiest_node(struct row *row, uint32_t leader, uint32_t *victim, struct lapse_error *error)
+{
+    uint32_t most = 0, its_round_trip_ms = 0, round_trip_ms;
+    await_standby_connections(row);
+    for (uint32_t node = 1; node <= row->system->n_nodes; node++) {
+        const uint32_t n = fleet_count_points(row->workload->fleet, node, &round_trip_ms);
+        if (n < most)
+            continue;
+        *victim = node;
+        most = n;
+        its_round_trip_ms = round_trip_ms;
+    }
+    row->points_at_victim += most;
+    row->victim_round_trip_ms = (uint32_t)max_i64(row->victim_round_trip_ms, its_round_trip_ms);
+    const bool must_lead = row->options->fault->victim == VICTIM_LEADER;
+    if (must_lead == (leader == *victim))
+        return lapse_ok();
+    return cluster_transfer_leadership(row->system, must_lead ? *victim : *victim % row->system->n_nodes + 1, error);
+}
+
+static lapse_result select_victim(struct row *row, struct round *round, struct lapse_error *error)
+{
+    const enum fault_victim victim = row->options->fault->victim;
+    uint32_t leader = 0;
+    if (victim == VICTIM_NONE)
+        return lapse_ok();
+    round->required_elections = victim == VICTIM_LEADER;
+    const lapse_result result = row->system->kind->leader(row->system, &leader, error);
+    round->victim = victim == VICTIM_LEADER ? leader : leader % row->system->n_nodes + 1;
+    if (!lapse_is_ok(result) || row->workload->fleet == NULL)
+        return result;
+    return select_busiest_node(row, leader, &round->victim, error);
+}
+
+/* Reads the leader's Raft term, or 0 if the system does not report it. */
+static lapse_result read_term(struct system *system, double *term, struct lapse_error *error)
+{
+    uint32_t leader = 0;
+    const lapse_result result = system->kind->leader(system, &leader, error);
+    if (!lapse_is_ok(result) || system->kind->metric == NULL ||
+        !lapse_is_ok(system->kind->metric(system, leader, "elections", term, NULL)))
+        *term = 0;
+    return result;
+}
+
+/* --- One round ---------------------------------------------------------------------------------------------------- */
+
+/* Returns the times of one stage of the last round. The caller frees them. */
+static struct stall_item *stage_items(const struct workload *workload, enum stage stage)
+{
+    struct stall_item *items = mem_calloc(workload->n_revocations + 1, sizeof *items);
+    for (uint32_t i = 0; i < workload->n_revocations; i++)
+        items[i] = (struct stall_item){workload->revocations[i].due_ns, workload->revocations[i].stage_ns[stage]};
+    return items;
+}
+
+static void record_stage(struct row *row, const struct round *round, enum stage stage)
+{
+    const uint32_t n = row->workload->n_revocations;
+    struct stall_item *items = stage_items(row->workload, stage);
+    const int64_t until_ns =
+        round->until_ns != 0 ? round->until_ns : stall_find_recovery(items, n, round->fault_ns, row->options->probes);
+    for (const struct stall_item *item = items; item < items + n; item++) {
+        if (item->done_ns == 0 || item->done_ns < round->fault_ns)
+            continue;
+        if (item->due_ns < until_ns)
+            samples_add(&row->overlapping[stage], item->done_ns - item->due_ns);
+        else if (stage == STAGE_ENFORCED)
+            samples_add(&row->later, item->done_ns - item->due_ns);
+    }
+    free(items);
+}
+
+static void record_round(struct row *row, const struct round *round)
+{
+    const struct workload *workload = row->workload;
+    row->rounds++;
+    row->revocations += workload->n_revocations;
+    for (uint32_t i = 0; i < workload->n_revocations; i++)
+        samples_add(&row->generator_lags, workload->revocations[i].sent_ns - workload->revocations[i].due_ns);
+    for (enum stage stage = 0; stage < STAGES; stage++)
+        record_stage(row, round, stage);
+}
+
+static lapse_result run_workload(struct row *row, struct round *round, struct lapse_error *error)
+{
+    const uint32_t calm_ms = round->is_brief ? CALM_BRIEF_MS : CALM_MS;
+    if (row->options->fault->run == NULL) {
+        round->until_ns = INT64_MAX;
+        return faults_await_revocations(row->workload, INT64_MAX, error);
+    }
+    bench_pause_ms(calm_ms);
+    lapse_result result = system_check(row->system, error);
+    if (lapse_is_ok(result))
+        result = row->options->fault->run(round, error);
+    bench_pause_ms(calm_ms);
+    return lapse_is_ok(result) ? bench_check_interrupted(error) : result;
+}
+
+static lapse_result run_round(struct row *row, struct lapse_error *error)
+{
+    struct workload *workload = row->workload;
+    const uint32_t seconds = row->options->fault->run == NULL ? row->options->seconds : ROUND_S_MAX;
+    struct round round = {.workload = workload, .is_brief = workload->bench->settings.brief};
+    double term_before = 0, term_after = 0;
+    lapse_result result = workload->ops->prepare(workload, workload->rate * seconds, error);
+    if (lapse_is_ok(result))
+        result = select_victim(row, &round, error);
+    if (lapse_is_ok(result))
+        result = read_term(row->system, &term_before, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (workload->bench->options.endpoints != NULL)
+        fprintf(stderr, "lapse-bench: measuring for %u s from now on: you can kill, freeze or partition nodes\n",
+                seconds);
+    if (isatty(STDERR_FILENO) == 1)
+        progress(row->step, row->rounds + 1, row->options->rounds);
+    add_usage(row, -1);
+    workload->ops->start(workload);
+    result = run_workload(row, &round, error);
+    workload->ops->finish(workload, &row->counts);
+    add_usage(row, 1);
+    record_round(row, &round);
+    if (lapse_is_ok(result))
+        result = read_term(row->system, &term_after, error);
+    if (term_before == 0 || term_after == 0 || row->needless_elections < 0)
+        row->needless_elections = -1;
+    else
+        row->needless_elections += max_i64((int64_t)(term_after - term_before) - round.required_elections, 0);
+    return result;
+}
+
+/* --- The result --------------------------------------------------------------------------------------------------- */
+
+static double round_ms(double ms)
+{
+    return round(ms * 1000) / 1000;
+}
+
+static double percentile_ms(struct samples *samples, double percent)
+{
+    return round_ms(report_ms(samples_percentile(samples, percent)));
+}
+
+/* Returns the summary of the samples, or null if there are none. Frees the samples. */
+static json_t *consume_samples(struct samples *samples, bool has_timed_out)
+{
+    json_t *json = samples->n == 0 ? json_null()
+                                   : json_pack("{s:I,s:f,s:f,s:f,s:b}", "n", (json_int_t)samples->n, "p50",
+                                               percentile_ms(samples, 50), "p99", percentile_ms(samples, 99), "max",
+                                               percentile_ms(samples, 100), "client_timeout", has_timed_out);
+    samples_free(samples);
+    return json;
+}
+
+static void set_count(json_t *json, const char *name, uint64_t count)
+{
+    json_object_set_new(json, name, json_integer((json_int_t)count));
+}
+
+static json_t *describe_row(const struct row *row, const char *fault, const char *label)
+{
+    return json_pack("{s:s,s:s,s:s,s:s,s:s,s:s,s:i}", "profile", row->options->profile, "system",
+                     row->system->kind->name, "version", row->system->version, "tuning", row->system->tuning, "fault",
+                     fault, "label", label, "rate", row->options->rate);
+}
+
+static void add_latencies(struct row *row, json_t *json)
+{
+    static const char *const names[STAGES] = {"first", "last", "enforced"};
+    const struct row_options *options = row->options;
+    if (options->floor_ms > 0)
+        json_object_set_new(json, "floor", json_real(round_ms(options->floor_ms + 2 * options->fault->sync_delay_ms)));
+    for (enum stage stage = 0; stage < STAGES; stage++)
+        json_object_set_new(json, names[stage],
+                            consume_samples(&row->overlapping[stage], row->counts.has_timed_out[stage]));
+    json_object_set_new(json, "later", consume_samples(&row->later, row->counts.has_timed_out[STAGE_ENFORCED]));
+    json_object_set_new(json, "generator_lag", consume_samples(&row->generator_lags, false));
+    json_object_set_new(json, "relay_lag", consume_samples(&row->relay_lags, false));
+}
+
+static void add_counts(const struct row *row, json_t *json)
+{
+    set_count(json, "rounds", row->rounds);
+    set_count(json, "seconds", (uint64_t)((row->duration_ns + BENCH_NS_PER_S / 2) / BENCH_NS_PER_S));
+    set_count(json, "revocations", row->revocations);
+    set_count(json, "incomplete", row->counts.incomplete);
+    if (row->counts.failure.code != LAPSE_OK)
+        json_object_set_new(json, "first_failure", json_string(row->counts.failure.message));
+    if (row->needless_elections >= 0)
+        set_count(json, "needless_elections", (uint64_t)row->needless_elections);
+    if (row->workload->fleet == NULL)
+        return;
+    const struct fleet_counts counts = fleet_collect_counts(row->workload->fleet);
+    set_count(json, "rejected", row->counts.rejected);
+    set_count(json, "false_successes", row->counts.false_successes);
+    set_count(json, "checks", counts.checks);
+    set_count(json, "wrong_denials", counts.wrong_denials);
+    set_count(json, "wrong_terminations", counts.wrong_terminations);
+    set_count(json, "omitted_sessions", counts.omitted_sessions);
+    if (row->points_at_victim == 0 || row->rounds == 0)
+        return;
+    set_count(json, "points_at_failed_node", (row->points_at_victim + row->rounds / 2) / row->rounds);
+    set_count(json, "moved_round_trip", row->victim_round_trip_ms);
+}
+
+static void add_cpu(const struct row *row, json_t *json)
+{
+    static const char *const names[CPU_USERS] = {"nodes", "points", "generator", "relay", "other"};
+    json_t *cpu = json_object();
+    for (int i = 0; i < CPU_USERS && row->duration_ns > 0; i++)
+        json_object_set_new(cpu, names[i],
+                            json_real(round_ms((double)max_i64(row->cpu_ns[i], 0) / (double)row->duration_ns)));
+    json_object_set_new(json, "cpu", cpu);
+}
+
+/* Appends a row for each period in which the revocations were much slower than usual. */
+static void add_incidents(const struct row *row, int64_t usual_ns, json_t *rows)
+{
+    const int64_t slow_ns = max_i64(SLOW_FACTOR * usual_ns, SLOW_MS_MIN * BENCH_NS_PER_MS);
+    struct stall_item *items = stage_items(row->workload, STAGE_ENFORCED);
+    for (size_t i = 0, first = 0, n; i < INCIDENTS_MAX; i++, first += n) {
+        struct samples samples = {0};
+        char label[48];
+        if ((n = stall_next_incident(items, row->workload->n_revocations, slow_ns, &first)) == 0)
+            break;
+        for (const struct stall_item *item = items + first; item < items + first + n; item++)
+            if (item->done_ns != 0)
+                samples_add(&samples, item->done_ns - item->due_ns);
+        snprintf(label, sizeof label, "Incident at %.1f s", report_ms(items[first].due_ns - items[0].due_ns) / 1000);
+        json_t *json = describe_row(row, "incident", label);
+        json_object_set_new(json, "enforced", consume_samples(&samples, false));
+        json_array_append_new(rows, json);
+    }
+    free(items);
+}
+
+static void add_parts(struct parts *parts, json_t *json)
+{
+    struct report *report = report_new("parts", NULL);
+    parts_end(parts, report);
+    json_object_set_new(json, "parts", report_parts_json(report));
+    report_free(report);
+}
+
+lapse_result row_measure(struct workload *workload, const struct row_options *options, json_t *rows,
+                         struct lapse_error *error)
+{
+    const struct fault *fault = options->fault;
+    struct system *system = workload->bench->system;
+    const bool is_running_cluster = workload->bench->options.endpoints != NULL;
+    struct row row = {.options = options, .workload = workload, .system = system};
+    struct parts *parts = fault->run == NULL ? parts_begin(system) : NULL;
+    row.relay = system->kind == &kind_lapse ? cluster_relay(system) : NULL;
+    workload->rate = options->rate;
+    snprintf(row.step, sizeof row.step, "%s: round", fault->label);
+    lapse_result result = fault->prepare == NULL ? lapse_ok() : fault->prepare(system, error);
+    while (row.rounds < options->rounds && lapse_is_ok(result)) {
+        result = run_round(&row, error);
+    }
+    progress_end();
+    json_t *json = describe_row(&row, fault->name, is_running_cluster ? "All revocations" : fault->label);
+    json_array_append_new(rows, json);
+    /* The lower quartile is the usual latency, because an incident may last for most of a short run. */
+    if (is_running_cluster && row.rounds > 0)
+        add_incidents(&row, samples_percentile(&row.overlapping[STAGE_ENFORCED], 25), rows);
+    add_latencies(&row, json);
+    add_counts(&row, json);
+    add_cpu(&row, json);
+    if (parts != NULL)
+        add_parts(parts, json);
+    if (!lapse_is_ok(result))
+        json_object_set_new(json, "error", json_string(error->message));
+    return result;
+}

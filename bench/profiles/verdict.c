@@ -1,0 +1,205 @@
+#include "bench/profiles/verdict.h"
+
+#include <math.h>
+
+#include "base/check.h"
+#include "bench/report/result.h"
+
+/* The generator and the relay each have one thread. A thread is saturated when it uses this share of a core. */
+#define THREAD_SATURATED 0.8
+/* A lag of the benchmark matters if its p99 exceeds both this time and this share of the measured p99. */
+#define LAG_MS_MIN 5.0
+#define LAG_SHARE 0.1
+/* When the machine is this busy, a consumer with COMPETITOR_SHARE of all cores deprives the nodes of CPU time. */
+#define MACHINE_SATURATED 0.9
+#define COMPETITOR_SHARE 0.25
+/* A step of the capacity curve is saturated if its p99 exceeds this time. */
+#define SATURATED_MS 1000.0
+
+static const char *const verdict_names[] = {"pass", "error", "fail", "inconclusive"};
+
+/* --- One row ------------------------------------------------------------------------------------------------------ */
+
+/* Returns why the row does not show the limits of the system under test, or NULL. */
+static const char *find_bottleneck(const json_t *row, long cores)
+{
+    const double generator = result_number(row, "cpu.generator"), relay = result_number(row, "cpu.relay");
+    const double other = result_number(row, "cpu.other");
+    const double busy = generator + relay + other + result_number(row, "cpu.nodes") + result_number(row, "cpu.points");
+    const double p99 = result_number(row, result_get(row, "enforced") != NULL ? "enforced.p99" : "first.p99");
+    const double lag_ms_max = fmax(LAG_MS_MIN, LAG_SHARE * p99);
+    if (result_number(row, "omitted_sessions") > 0)
+        return "the benchmark ran out of file descriptors";
+    if (generator >= THREAD_SATURATED || result_number(row, "generator_lag.p99") > lag_ms_max)
+        return "the generator sent revocations late";
+    if (relay >= THREAD_SATURATED || result_number(row, "relay_lag.p99") > lag_ms_max)
+        return "the relay forwarded data late";
+    if (busy < MACHINE_SATURATED * (double)cores)
+        return NULL;
+    if (other >= COMPETITOR_SHARE * (double)cores)
+        return "other processes competed for the CPU";
+    return generator + relay >= COMPETITOR_SHARE * (double)cores ? "the benchmark competed for the CPU" : NULL;
+}
+
+static void check_count(json_t *reasons, double count, double limit, const char *what)
+{
+    char number[RESULT_TEXT_SIZE];
+    if (count > limit)
+        json_array_append_new(reasons, json_sprintf("%s %s", result_format_count(count, number), what));
+}
+
+static void check_counts(const json_t *row, const struct bench_targets *targets, json_t *reasons)
+{
+    /* Beyond its capacity, a cluster may reject new requests. */
+    const double excused = result_is(row, "profile", "capacity") ? result_number(row, "rejected") : 0;
+    check_count(reasons, result_number(row, "false_successes"), 0, "revocations returned ENFORCED while access lasted");
+    check_count(reasons, result_number(row, "incomplete") - excused, 0, "revocations did not return ENFORCED");
+    check_count(reasons, result_number(row, "wrong_denials"), targets->denials, "wrong denials");
+    check_count(reasons, result_number(row, "wrong_terminations"), targets->terminations,
+                "wrongly terminated sessions");
+}
+
+static void check_latency(json_t *row, const char *statistic, double ms, double above_floor_ms, json_t *reasons)
+{
+    char measured[RESULT_TEXT_SIZE], target[RESULT_TEXT_SIZE];
+    const double target_ms = result_number(row, "floor") + above_floor_ms;
+    json_object_set_new(json_object_get(row, "targets"), statistic, json_real(target_ms));
+    if (ms > target_ms)
+        json_array_append_new(reasons,
+                              json_sprintf("%s is %s ms, above the target of %s ms", statistic,
+                                           result_format_ms(ms, measured), result_format_ms(target_ms, target)));
+}
+
+static void check_latencies(json_t *row, enum fault_target target, const struct bench_targets *targets, json_t *reasons)
+{
+    const double p50 = result_number(row, "enforced.p50");
+    json_object_set_new(row, "targets", json_object());
+    if (target == TARGET_NO_FAULT) {
+        check_latency(row, "p50", p50, targets->p50_ms, reasons);
+        check_latency(row, "p99", result_number(row, "enforced.p99"), targets->p99_ms, reasons);
+        return;
+    }
+    const double allowance_ms =
+        (target == TARGET_KILL ? targets->kill_ms : targets->freeze_ms) + 2 * result_number(row, "moved_round_trip");
+    /* The maximum includes the later revocations, because the return of the node must not delay them either. */
+    const double max = fmax(result_number(row, "enforced.max"), result_number(row, "later.max"));
+    check_latency(row, "p50", p50, allowance_ms, reasons);
+    check_latency(row, "max", max, 2 * allowance_ms, reasons);
+}
+
+void verdict_judge_row(json_t *row, enum fault_target target, const struct bench_targets *targets, long cores)
+{
+    const char *bottleneck = find_bottleneck(row, cores);
+    const bool has_error = result_get(row, "error") != NULL;
+    if (bottleneck != NULL)
+        json_object_set_new(row, "bottleneck", json_string(bottleneck));
+    if (!has_error && !result_is(row, "system", "lapse"))
+        return;
+    json_t *reasons = json_array();
+    check_counts(row, targets, reasons);
+    enum verdict verdict = json_array_size(reasons) > 0 ? VERDICT_FAIL : VERDICT_PASS;
+    if (target != TARGET_NONE)
+        check_latencies(row, target, targets, reasons);
+    /* Without its sessions, a revocation could not be verified. */
+    if (verdict == VERDICT_PASS && (json_array_size(reasons) > 0 || result_number(row, "omitted_sessions") > 0))
+        verdict = bottleneck != NULL ? VERDICT_INCONCLUSIVE : VERDICT_FAIL;
+    if (result_is(row, "profile", "capacity"))
+        json_object_set_new(
+            row, "saturated",
+            json_boolean(result_number(row, "incomplete") > 0 || result_number(row, "enforced.p99") > SATURATED_MS));
+    json_object_set_new(row, "result", json_string(verdict_names[has_error ? VERDICT_ERROR : verdict]));
+    json_object_set_new(row, "reasons", reasons);
+}
+
+/* --- The whole report --------------------------------------------------------------------------------------------- */
+
+struct totals {
+    unsigned judged, by_verdict[ARRAY_LEN(verdict_names)];
+    double revocations, unenforced, checks, wrong_denials, wrong_terminations;
+    const json_t *baseline; /* The first row of Lapse, which has no fault unless --faults omits "none". */
+    const json_t *slowest;  /* The row with the highest maximum among the node failures of the baseline's profile. */
+};
+
+static void add_row(struct totals *totals, const json_t *row)
+{
+    for (size_t i = 0; i < ARRAY_LEN(verdict_names); i++) {
+        totals->by_verdict[i] += result_is(row, "result", verdict_names[i]);
+        totals->judged += result_is(row, "result", verdict_names[i]);
+    }
+    if (!result_is(row, "system", "lapse"))
+        return;
+    totals->revocations += result_number(row, "revocations");
+    totals->unenforced += result_number(row, "incomplete") + result_number(row, "false_successes");
+    totals->checks += result_number(row, "checks");
+    totals->wrong_denials += result_number(row, "wrong_denials");
+    totals->wrong_terminations += result_number(row, "wrong_terminations");
+    if (totals->baseline == NULL && result_get(row, "enforced") != NULL)
+        totals->baseline = row;
+    else if (result_is(row, "profile", result_text(totals->baseline, "profile")) &&
+             (result_get(row, "targets") != NULL || result_is(row, "fault", "incident")) &&
+             result_number(row, "enforced.max") > result_number(totals->slowest, "enforced.max"))
+        totals->slowest = row;
+}
+
+static json_t *describe_verdict(const struct totals *totals, enum verdict verdict, size_t n_errors)
+{
+    const unsigned *n = totals->by_verdict;
+    if (verdict == VERDICT_FAIL)
+        return json_sprintf("Lapse missed a target in %u of %u rows.", n[VERDICT_FAIL], totals->judged);
+    if (verdict == VERDICT_ERROR)
+        return json_sprintf("The report is incomplete, because %zu of its steps failed.", n_errors);
+    if (verdict == VERDICT_INCONCLUSIVE)
+        return json_sprintf(
+            "In %u of %u rows, the benchmark or the machine was the bottleneck, so they have no result.",
+            n[VERDICT_INCONCLUSIVE], totals->judged);
+    return totals->judged == 0 ? json_string("Lapse was not measured, so no target applies.")
+                               : json_sprintf("Lapse met every target in %u of %u rows.", n[verdict], totals->judged);
+}
+
+static json_t *describe_latency(const struct totals *totals)
+{
+    char p50[RESULT_TEXT_SIZE], other[RESULT_TEXT_SIZE], floor_text[2 * RESULT_TEXT_SIZE] = "";
+    const json_t *row = totals->baseline;
+    if (result_get(row, "floor") != NULL)
+        snprintf(floor_text, sizeof floor_text, ", against a floor of %s ms",
+                 result_format_ms(result_number(row, "floor"), other));
+    result_format_ms(result_number(row, "enforced.p50"), p50);
+    if (totals->slowest == NULL)
+        return json_sprintf("A revocation was enforced after a median of %s ms%s.", p50, floor_text);
+    return json_sprintf("A revocation was enforced after a median of %s ms%s, and after at most %s ms when a node was "
+                        "killed, frozen or partitioned.",
+                        p50, floor_text, result_format_ms(result_number(totals->slowest, "enforced.max"), other));
+}
+
+static json_t *describe_counts(const struct totals *totals)
+{
+    char text[5][RESULT_TEXT_SIZE];
+    return json_sprintf(
+        "In all rows, %s of %s revocations were not enforced, %s of %s checks were wrongly denied, and "
+        "%s sessions were wrongly terminated.",
+        result_format_count(totals->unenforced, text[0]), result_format_count(totals->revocations, text[1]),
+        result_format_count(totals->wrong_denials, text[2]), result_format_count(totals->checks, text[3]),
+        result_format_count(totals->wrong_terminations, text[4]));
+}
+
+enum verdict verdict_conclude(json_t *result)
+{
+    const size_t n_errors = json_array_size(result_get(result, "errors"));
+    struct totals totals = {0};
+    const json_t *rows = result_get(result, "rows");
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        add_row(&totals, json_array_get(rows, i));
+    /* A missed target is certain even if another step has failed. */
+    const enum verdict verdict = totals.by_verdict[VERDICT_FAIL] > 0           ? VERDICT_FAIL
+                                 : n_errors > 0                                ? VERDICT_ERROR
+                                 : totals.by_verdict[VERDICT_INCONCLUSIVE] > 0 ? VERDICT_INCONCLUSIVE
+                                                                               : VERDICT_PASS;
+    json_t *summary = json_pack("[o]", describe_verdict(&totals, verdict, n_errors));
+    if (totals.baseline != NULL) {
+        json_array_append_new(summary, describe_latency(&totals));
+        json_array_append_new(summary, describe_counts(&totals));
+    }
+    json_object_set_new(result, "verdict",
+                        json_pack("{s:s,s:o}", "result", verdict_names[verdict], "summary", summary));
+    return verdict;
+}

@@ -1,0 +1,29 @@
+/* Compares the rows of a report with their targets.
+ *
+ * A row of Lapse fails if a revocation was not ENFORCED, if a session or a permit outlived ENFORCED, or if it has too
+ * many wrong denials or wrongly terminated sessions. The production profile also has latency targets, above its floor:
+ *
+ *   no fault:        p50 <= floor + p50_ms                 p99 <= floor + p99_ms
+ *   a failed node:   p50 <= floor + allowance              maximum <= floor + 2 * allowance
+ *
+ * The allowance is kill_ms or freeze_ms, plus two round trips of the farthest point that had to move.
+ *
+ * The benchmark's own delays can only add latency. If the benchmark was the bottleneck, a target that was met is
+ * therefore still met, but a missed latency target makes the row inconclusive. */
+#ifndef LAPSE_BENCH_PROFILES_VERDICT_H
+#define LAPSE_BENCH_PROFILES_VERDICT_H
+
+#include <jansson.h>
+
+#include "bench/profiles/faults.h"
+
+/* The values are the exit codes of `lapse-bench report`. */
+enum verdict { VERDICT_PASS = 0, VERDICT_ERROR = 1, VERDICT_FAIL = 2, VERDICT_INCONCLUSIVE = 3 };
+
+/* Adds the members "bottleneck", "targets", "saturated", "result" and "reasons" to a row of row_measure, as far as they
+ * apply. `cores` is the machine's number of CPU cores. */
+void verdict_judge_row(json_t *row, enum fault_target target, const struct bench_targets *targets, long cores);
+/* Adds the member "verdict" to a result whose rows have been judged, and returns the overall verdict. */
+enum verdict verdict_conclude(json_t *result);
+
+#endif
