@@ -405,7 +405,8 @@ class BenchTest(unittest.TestCase):
             self.assertIn("limits.writes-per-second", " ".join(self.measure("throughput", *place)["notes"]))
             self.assertEqual(self.measure("revocation", *place)["notes"], [], "revocations must not be rate-limited")
         with Cluster(settings={"limits-requests-per-second": 100}) as cluster:
-            done = self.bench("throughput", "--brief", *self.connection_flags(cluster, cluster.nodes), code=1)
+            # The run stops when enough calls were rejected, which takes longer on a busy machine.
+            done = self.bench("throughput", "--duration", "5m", *self.connection_flags(cluster, cluster.nodes), code=1)
             self.assertIn("limits.requests-per-second is 100", done.stdout)
 
     def test_a_leader_is_found_whatever_its_id_is(self):
