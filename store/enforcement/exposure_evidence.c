@@ -4,6 +4,7 @@
 #include "base/minmax.h"
 #include "proto/command/levels.h"
 #include "proto/model.h"
+#include "store/enforcement/exposure_summary.h"
 #include "store/enforcement/exposure_window.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
@@ -108,6 +109,36 @@ static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t 
 static bool is_long_ago(const struct store *store, int64_t time_ms)
 {
     return time_ms <= store->time_ms - store->retention_ms / 2;
+}
+
+struct old_grant_search {
+    const struct store *store;
+    struct exposure_window window;
+    bool has_removed;
+};
+
+static void note_removed_period(void *arg, struct grant_period period)
+{
+    struct old_grant_search *search = arg;
+    search->has_removed |= period_overlaps(period, search->window);
+}
+
+static bool skip_unless_old(void *arg, uint32_t slot)
+{
+    const struct old_grant_search *search = arg;
+    const struct grant_period period = period_of_grant(search->store, slot);
+    return !period_overlaps(period, search->window) || !is_long_ago(search->store, (int64_t)period.ended_ms);
+}
+
+/* Returns true if the exposure's window may include a grant that the store has removed, or that ended long ago. The age
+ * of the exposure does not show that, because its window can begin long before it was opened. */
+static bool may_have_old_grants(const struct store *store, const struct exposure *exposure)
+{
+    struct old_grant_search search = {.store = store, .window = window_of_exposure(store, exposure)};
+    for (struct slice rest = exposure->scope, pattern; scope_next(&rest, &pattern);)
+        (void)summary_visit(store, grant_key(KEY_ANY, slice_str("")), pattern, note_removed_period, &search);
+    return search.has_removed ||
+           !index_visit_scope(store, exposure->scope, LIMIT_EXPOSURE_SCAN, skip_unless_old, &search);
 }
 
 /* Returns true if the instance has not accounted for the sessions of grants that the store may have removed. After a
@@ -245,9 +276,11 @@ static bool inherit_exposures(const struct store *store, const struct reporter *
         if (earlier->revision == 0 || is_own(reporter, earlier) || !is_same_process(reporter, earlier))
             continue;
         has_absence |= earlier->kind == EXPOSURE_ABSENT;
-        truncated->since_ms = min_i64(truncated->since_ms, earlier->since_ms);
         if (earlier->widened)
             truncated->after_revision = min_u64(truncated->after_revision, earlier->after_revision);
+        /* No grant shows that a lock on another presenter covers the session. */
+        if (earlier->session.presenter.len > 0 && !slice_equal(earlier->session.presenter, earlier->session.subject))
+            truncated->after_revision = 0;
         for (struct slice rest = earlier->grants; exposed_grant_next(&rest, &exposed);) {
             const struct grant_period period = period_of_grant(store, slot_find(store, exposed.grant));
             truncated->after_revision = min_u64(truncated->after_revision, period.ended_revision - 1);
@@ -668,7 +701,7 @@ static void record_absence(struct apply *apply, uint32_t point, enum point_end e
         exposure_open(apply, &exposure);
     } else {
         const bool has_unknown_sessions =
-            truncated != NULL && (truncated->after_revision == 0 || is_long_ago(store, truncated->since_ms));
+            truncated != NULL && (truncated->after_revision == 0 || may_have_old_grants(store, truncated));
         open_with_usable_grants(apply, &exposure, &usable,
                                 has_unknown_sessions || has_old_revocations(store, &reporter, point) ||
                                     may_miss_grants(store, point, usable.after_revision));

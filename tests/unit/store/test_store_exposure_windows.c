@@ -38,7 +38,7 @@ static void outlast_retention(struct store *store, int64_t duration_ms)
 }
 
 /* A grant on mcp/work starts a task, and a grant on db/manual needs an approver. All others are automatic. */
-static struct store *new_store(void)
+static struct store *new_store_at(uint32_t level)
 {
     struct store *store = store_with_issuer();
     struct slice all = S("*"), resources[] = {S("mcp/work"), S("db/manual"), all};
@@ -52,11 +52,17 @@ static struct store *new_store(void)
         rules[i].delegation_depth = 3;
     }
     struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = LEVEL_SECOND;
-    must_apply(store, raise);
+    raise.set_feature_level.feature_level = level;
+    if (level > LEVEL_FIRST)
+        must_apply(store, raise);
     must_apply(store, give_roles("spiffe://a/*", ROLE_REQUESTER));
     must_apply(store, fixture_applying(&(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules)}));
     return store;
+}
+
+static struct store *new_store(void)
+{
+    return new_store_at(LEVEL_SECOND);
 }
 
 static void add_point(struct store *store, uint64_t instance, const char *scope, enum termination_mode ends)
@@ -282,6 +288,96 @@ Test(store_exposure_windows, E6_sessions_of_an_earlier_instance_have_no_window_w
     add_instance(store, 2);
     report_truncated(store, 2, 2, 1);
     expect_eq(list_for(store, AGENT).n, 1);
+    points_finish(store);
+}
+
+/* Instance 1 reports a session under the grant, and ends. Instance 2 then sends a report that omits the session. */
+static void omit_earlier_session(struct store *store, uint64_t grant, const char *subject, const char *presenter)
+{
+    const struct unverified_session session = {.id = fixture_random_id(9),
+                                               .grants = fixture_unverified(9, grant).grants,
+                                               .subject = S(subject),
+                                               .presenter = S(presenter)};
+    must_apply(store, fixture_report(1, (struct exposure_report){2, store_revision(store)}, &session, 1));
+    struct command end = points_end(1, POINT_END_LEASE_EXPIRED);
+    end.deregister_point.confirmed_revision = store_revision(store);
+    must_apply(store, end);
+    add_instance(store, 2);
+    report_truncated(store, 2, 2, 1);
+}
+
+Test(store_exposure_windows, E6_a_truncated_report_keeps_the_presenter_of_an_earlier_instance_s_session_exposed)
+{
+    for (int is_other = 0; is_other < 2; is_other++) {
+        uint64_t confirmed;
+        struct store *store = store_with_expired_grants(&confirmed);
+        omit_earlier_session(store, 2, AGENT, is_other ? HELPER2 : AGENT);
+        expect_eq(is_enforced(store, lock_command(LOCK_SUBJECT, HELPER2)), !is_other);
+        points_finish(store);
+    }
+}
+
+Test(store_exposure_windows, E6_a_leftover_of_an_old_grant_stays_exposed_across_a_truncated_report)
+{
+    uint64_t confirmed;
+    struct store *store = store_with_expired_grants(&confirmed);
+    advance_by(store, 50 * MINUTE_MS);
+    omit_earlier_session(store, 2, AGENT, AGENT);
+    for (int i = 0; i < 4; i++)
+        advance_by(store, AVAILABILITY_MS);
+    expect_eq(fixture_state(store, 2), 0);
+    must_apply(store, points_end(2, POINT_END_LEASE_EXPIRED));
+    expect_not(is_enforced(store, offboard_command(AGENT)));
+    points_finish(store);
+}
+
+Test(store_exposure_windows, E6_a_scan_is_incomplete_once_an_old_grant_of_an_inherited_window_is_removed)
+{
+    uint64_t confirmed;
+    struct store *store = store_with_expired_grants(&confirmed);
+    add_fillers(store, "db/orders", DAY_MS);
+    advance_by(store, 50 * MINUTE_MS);
+    report_truncated(store, 1, 2, confirmed);
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    for (int i = 0; i < 4; i++)
+        advance_by(store, AVAILABILITY_MS);
+    expect_eq(fixture_state(store, 2), 0);
+    expect(list_for(store, AGENT).last.grants_dropped);
+    points_finish(store);
+}
+
+Test(store_exposure_windows, E6_repeated_lease_expiries_lose_no_grant_of_a_truncated_report)
+{
+    for (int is_widened = 0; is_widened < 2; is_widened++) {
+        uint64_t confirmed, instance = 1;
+        struct store *store = store_with_expired_grants(&confirmed);
+        if (is_widened)
+            add_fillers(store, "db/orders", DAY_MS);
+        report_truncated(store, instance, 2, confirmed);
+        for (; fixture_state(store, 2) != 0; instance++) {
+            must_apply(store, points_end(instance, POINT_END_LEASE_EXPIRED));
+            add_instance(store, instance + 1);
+            report_truncated(store, instance + 1, 2, 1);
+            advance_by(store, AVAILABILITY_MS);
+        }
+        must_apply(store, points_end(instance, POINT_END_LEASE_EXPIRED));
+        expect(list_for(store, AGENT).last.grants_dropped, "a list or a scan would miss the removed grant");
+        points_finish(store);
+    }
+}
+
+Test(store_exposure_windows, E6_a_truncated_exposure_inherits_nothing_at_feature_level_1)
+{
+    struct store *store = new_store_at(LEVEL_FIRST);
+    add_instance(store, 1);
+    activate(store, 1, AGENT, "db/orders", DAY_MS);
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    advance_by(store, MINUTE_MS);
+    add_instance(store, 2);
+    report_truncated(store, 2, 2, 0);
+    const struct listing listing = list_for(store, AGENT);
+    expect(listing.n == 1 && listing.last.kind == EXPOSURE_TRUNCATED);
+    expect_eq(listing.last.since_ms, store_time_ms(store), "release 0.5.0 stores this time");
     points_finish(store);
 }
 
