@@ -92,6 +92,8 @@ test('proxy protocol', python, args: [files('test_proxy_protocol.py'), '-v'], su
 test('store bench', store_bench, args: ['--grants', '2000'], suite: ['e2e', 'once'], timeout: 900)
 test('many points', many_points_bench, args: ['5000'], suite: ['e2e', 'once'], timeout: 900)
 test('many points, all that a cluster takes', many_points_bench, suite: ['e2e', 'once', 'long'], timeout: 3600)
+test('plan restore', python, args: [files('test_plan_restore.py'), '-v'], suite: ['e2e', 'once', 'long'], timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 test('minimal build', python, args: [files('test_minimal_build.py')], suite: ['e2e', 'once', 'long'], timeout: 1800)
 # Without optimization, the compiler keeps the faults and their stack frames.
 crash_probe = executable('crash-probe', 'crash_probe.c', crash_sources, dependencies: base_dep,

@@ -44,6 +44,8 @@ refuse_lost_data() {
 
 # Succeeds if the cluster was restored, and the data on this machine is from before that restore.
 is_before_restore() { [ -e restore-id ] && is_new restore-id; }
+# Succeeds if, in addition, the cluster was restored on another node. A failed restore leaves this node's data valid.
+is_waiting_to_rejoin() { is_before_restore && [ ! -e initialised ]; }
 
 # Keeps the data, whose audit/ directory may have records that no backup contains. lapsed ignores hidden directories.
 set_data_aside() {
@@ -55,7 +57,7 @@ set_data_aside() {
     sync -f "$old"
     echo "the old data of $part is now in $old" >&2
   fi
-  rm -f "$state/started"
+  rm -f "$state/started" "$state/restore-source"
 }
 
 install_files() {
@@ -79,7 +81,7 @@ step_init() {
   local output status=0 how=(init --cluster @NAME@ --members "$members" --token "$token"
     --operator spiffe://@DOMAIN@/user/operator --recovery-key /etc/lapse/recovery.pub)
   refuse_foreign_data
-  if is_before_restore && [ ! -e initialised ]; then
+  if is_waiting_to_rejoin; then
     set_data_aside
     remember restore-id
   fi
@@ -97,7 +99,7 @@ step_init() {
   [ $status = 0 ] || [ $status = 73 ] || die "$output" # 73 means that an earlier attempt had completed.
 }
 
-step_start() {
+start_node() {
   refuse_foreign_data
   refuse_lost_data
   ! is_before_restore || die "this node has data from before the restore; remove $part/initialised, and run run.sh"
@@ -106,6 +108,11 @@ step_start() {
   put /dev/null "$state/started"
   systemctl is-active --quiet lapsed || remember lapsed.conf
   systemctl enable --quiet --now lapsed || die_with_log lapsed
+}
+
+step_start() {
+  start_node
+  rm -f "$state/restore-source"
 }
 
 step_restart() {
@@ -118,16 +125,19 @@ step_restart() {
 
 as_node() { (cd / && runuser -u lapse -- lapsed "$@"); }
 
+# A restore raises the term, which must not make its node the best survivor if the restore starts again. Until the
+# cluster is open, that node therefore reports the position of the data from which it was restored.
 step_stop() {
   refuse_foreign_data
   disable lapsed
   [ -e /etc/lapse/node.key ] || [ -e "$state/node.key" ] || echo "no key"
-  if has_data "$data_now" && ! is_before_restore; then
-    as_node recover --data-dir "$data_now" | grep '^position' || echo "the data of $part is unusable" >&2
-  fi
+  if ! has_data "$data_now" || is_waiting_to_rejoin; then return; fi
+  grep -s '^position' "$state/restore-source" || as_node recover --data-dir "$data_now" | grep '^position' ||
+    echo "the data of $part is unusable" >&2
 }
 
 # step_restore PEER-ADDRESS [FLAG...]: prints the output of lapsed restore or lapsed recover, also when it is repeated.
+# After a second recovery it prints that of the first, because the lost records follow the first one's revision.
 step_restore() {
   local copy=$data/.restore.backup
   if is_before_restore; then
@@ -143,10 +153,11 @@ step_restore() {
     else
       as_node recover --yes --data-dir "$data_now" --address "$@" >"$state/restored"
     fi
+    [ -e "$state/restore-source" ] || put "$state/restored" "$state/restore-source"
     remember restore-id
   fi
-  step_start
-  cat "$state/restored"
+  start_node
+  cat "$state/restore-source"
 }
 
 step_adopt() {

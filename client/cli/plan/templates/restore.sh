@@ -5,12 +5,13 @@
 #
 # Both commands can be repeated. The directory restore/ holds their state, and exists until the cluster is open:
 #
-#   arguments      the arguments of `restore`; with other arguments, the restore starts again
+#   arguments      the arguments of `restore`; with other arguments or a changed backup file, the restore starts again
 #   seed, id       the node that is restored, and the value that identifies this restore in each node's restore-id
 #   nodeN          the node has been stopped; the file has the output of its step `stop`
 #   lapse.backup   the backup, unless a surviving node is the source
 #   audit/         the audit records since the restored revision, if the backup machine has any
 #   ready          the cluster awaits the review
+#   opening        `lapse cluster open` has been started
 # shellcheck shell=bash disable=SC2034,SC2154 # run.sh defines and reads the global variables.
 
 # Stops each node that has not been stopped yet. A machine that does not respond is presumed lost.
@@ -145,10 +146,10 @@ print_review() {
 }
 
 restore_cluster() {
-  local source=${1:-} flag flags='' seed at_seed exports warnings=() files=()
+  local source=${1:-} checksum='' flag flags='' seed at_seed exports warnings=() files=()
   if [[ " survivor ${backup:+backup} ${node_ids[*]/#/node} " != *" $source "* || -z $source ]]; then
     [ -f "$restore_file" ] || die "specify survivor, a node, ${backup:+backup, }or a backup file; see: run.sh --help"
-    source=$restore_file
+    source=$restore_file checksum=" $(sha256sum <"$restore_file")"
   fi
   for flag in "${@:2}"; do
     case $flag in
@@ -161,11 +162,11 @@ restore_cluster() {
   if [ ! -e restore/seed ] && lapse cluster status --timeout 5s &>/dev/null; then
     die "the cluster has a quorum, so nothing was changed; to restore it anyway, first stop lapsed on all nodes"
   fi
-  if ! grep -qsxF "$source$flags" restore/arguments; then
+  if ! grep -qsxF "$source$flags$checksum" restore/arguments; then
     rm -rf restore
     mkdir -m 700 restore
     echo '*' >restore/.gitignore
-    echo "$source$flags" >restore/arguments
+    echo "$source$flags$checksum" >restore/arguments
   fi
   # The timers must not add backups of the closed cluster, which a repeated restore would then choose.
   [ -z "$backup" ] || time_limit=60 on backup stop || true
@@ -176,9 +177,9 @@ restore_cluster() {
   prepare_nodes
   announce "$seed: restoring"
   cp restore/id "$seed/restore-id"
-  date >"$seed/initialised"
   [ ! -e restore/lapse.backup ] || files=("$PWD/restore/lapse.backup")
   on "$seed" "restore '${peer[$seed]}'$flags" "${files[@]}" >restore/restored || exit
+  date >"$seed/initialised"
   grep -E '^(cluster|revision|time|grants) ' restore/restored
   fetch_audit "$(grep -m 1 -oP '^revision +\K[0-9]+$' restore/restored)"
   use_seed
@@ -188,6 +189,12 @@ restore_cluster() {
   touch restore/ready
   remaining=() # Lost machines are expected here. `open` tries them again.
   exit 0
+}
+
+is_closed() {
+  local status
+  status=$(lapse cluster status "${at_seed[@]}") || die "$seed is not available; see the error above"
+  [[ $status = *"(restored, for operators only"* ]]
 }
 
 open_cluster() {
@@ -205,7 +212,11 @@ open_cluster() {
   [[ " $* " != *" --export"* ]] || exports=()
   [[ " $* " = *" --unsigned "* ]] || command=(with_passphrase lapse)
   [[ " $* " = *" --unsigned "* || " $* " = *" --recovery-key"* ]] || flags+=(--recovery-key recovery/recovery.key)
-  "${command[@]}" cluster open "${flags[@]}" "${exports[@]}" "${at_seed[@]}"
+  if [ ! -e restore/opening ] || is_closed; then
+    touch restore/opening
+    "${command[@]}" cluster open "${flags[@]}" "${exports[@]}" "${at_seed[@]}"
+    ! is_closed || die "the cluster is still closed; see the output above"
+  fi
   for id in "${node_ids[@]}"; do
     [ "node$id" != "$seed" ] || continue
     rm -f "node$id"/{initialised,member}

@@ -513,7 +513,7 @@ renew() {
   [[ -e pki/operator-next.key || ! -e pki/operator.pem ]] || create_key operator-next
 }
 
-if [ "${1:-}" = --help ]; then sed -n '2,/^set /s/^# \?//p' run.sh && exit; fi
+if [[ " $* " = *" --help "* ]]; then sed -n '2,/^set /s/^# \?//p' run.sh && exit; fi
 exec 9<.
 flock -n 9 || die "another run.sh is running in this directory; wait until it finishes"
 trap report_remaining EXIT
@@ -523,7 +523,9 @@ if [[ ${1:-} = @(restore|open) ]]; then
   "$1_cluster" "${@:2}" 9>&-
   set --
 elif [[ -d restore && $* != @(keys|sign|revoke|keys sign) ]]; then
-  die "a restore is in progress; complete it with 'run.sh restore' and 'run.sh open', or remove the directory restore"
+  # Once a node is restored, starting the old nodes would create a second cluster.
+  [ -e restore/seed ] || cancel=", or remove the directory restore"
+  die "a restore is in progress; complete it with 'run.sh restore' and 'run.sh open'${cancel:-}"
 elif [ "${1:-}" = renew ]; then
   renew "${@:2}"
   set --
