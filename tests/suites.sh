@@ -32,6 +32,7 @@ suite coverage   --all   'tools'       'Line coverage of the suites quick and fu
 suite analyzer   --all   'build'       'The Clang Static Analyzer on the product' tests/analysis/analyzer.py
 suite peers      --all   'bench build' 'The benchmark against NATS'
 suite proxies    --all   'root build'  'Conformance of the current Caddy and Traefik on PATH' tests/e2e/test_conformance_current.py
+suite upgrade    --all   'root build npm' 'A rolling upgrade from the previous release, and a rollback' tests/releases/upgrade.sh
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/test_threads.sh
 suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/e2e/test_monitoring.py
 suite console    --all   'build npm'   'The console in Chromium' tests/e2e/pages/run.sh

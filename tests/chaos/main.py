@@ -59,9 +59,10 @@ def parse_options():
     return options
 
 
-def play_round(run, seed, targets, healthy_points=(), operations=()):
+def play_round(run, seed, targets, healthy_points=(), operations=(), procedure=None):
     """Runs one round, with a bystander at each of `healthy_points`. Each element of `targets` gets a sequence of
-    faults; it is a member, or None for any members. The round performs each of the named `operations` once.
+    faults; it is a member, or None for any members. The round performs each of the named `operations` once, and
+    calls the function `procedure` once.
 
     Each thread has its own random generator, so thread scheduling does not change the random choices."""
 
@@ -99,7 +100,7 @@ def play_round(run, seed, targets, healthy_points=(), operations=()):
         run.spawn(operate, random.Random(f"{seed}/operations/{i}"), names[i::OPERATIONS_AT_ONCE])
         for i in range(OPERATIONS_AT_ONCE)
     ]
-    run.join(injectors + operators)
+    run.join(injectors + operators + ([run.spawn(procedure)] if procedure else []))
     run.is_storm = False
     run.join(visitors + checkers)
     run.join([run.spawn(bystander.finish) for bystander in bystanders])

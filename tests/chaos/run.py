@@ -27,10 +27,10 @@ class Aborted(Exception):
 
 
 class Run:
-    def __init__(self):
+    def __init__(self, deployment=None):
         self.timeline = Timeline()
         self.oracles = Oracles(self.timeline)
-        self.deployment = FullDeployment()
+        self.deployment = deployment or FullDeployment()
         self.faults = Faults(self.deployment, self.timeline, self.oracles)
         self.operations = Operations(self.deployment, self.timeline, self.faults)
         self.watcher = Watcher(self.deployment.cluster, self.oracles)
