@@ -104,6 +104,12 @@ static bool selects_person(const struct selector *selector)
                                                 filter_has_only_person(&selector->filter));
 }
 
+/* Returns true if the command also terminates the sessions that its person has opened with other subjects' grants. */
+static bool selects_callers(const struct selector *selector)
+{
+    return selector->kind == SELECT_SUBJECT_LOCK || selector->kind == SELECT_LOGOUT || selects_person(selector);
+}
+
 static bool was_revoked_by_command(const struct selection *selection, const struct grant *grant)
 {
     return grant->state == GRANT_REVOKED && grant->ended_revision > selection->id &&
@@ -253,7 +259,7 @@ bool selection_covers_use(const struct selection *selection, uint32_t slot)
     const struct selector *selector = &selection->selector;
     if (selector->kind == SELECT_RESOURCE_LOCK)
         return resource_overlaps(selection->scope, store_string(store, store_record(store, slot)->resource));
-    if (selector->kind == SELECT_SUBJECT_LOCK || selector->kind == SELECT_LOGOUT || selects_person(selector)) {
+    if (selects_callers(selector)) {
         struct grant grant;
         slot_read(store, slot, &grant);
         if (has_name(selection, grant.subject) || has_name(selection, grant.binding.spiffe_id) ||
@@ -320,8 +326,13 @@ bool exposure_matches(const struct selection *selection, const struct exposure *
     if (selection->revision < exposure->first_revision ||
         (exposure->widened && exposure->until_ms != 0 && selection->started_ms > exposure->until_ms))
         return false;
-    if (has_complete_window(selection->store, exposure))
-        return selection_overlaps_window(selection, exposure->scope, window_of_exposure(selection->store, exposure));
+    if (has_complete_window(selection->store, exposure)) {
+        const struct exposure_window window = window_of_exposure(selection->store, exposure);
+        /* A registered instance has not confirmed the command, and the person may have presented any bearer token. */
+        return selection_overlaps_window(selection, exposure->scope, window) ||
+               (exposure->kind == EXPOSURE_UNCONFIRMED && selects_callers(&selection->selector) &&
+                selection_finds_bearer_token(selection, exposure->scope, window));
+    }
     if (exposure->widened)
         return matches_unknown_grant(selection, session);
     struct exposed_grant exposed;

@@ -388,3 +388,29 @@ bool selection_overlaps_window(const struct selection *selection, struct slice s
     }
     return low > 0 && period_overlaps(search->periods[low - 1], window);
 }
+
+/* --- Bearer tokens --- */
+
+struct token_search {
+    struct exposure_search *search;
+    struct exposure_window window;
+};
+
+/* Returns false if any client can present the grant's token within the window, or if the budget is spent. */
+static bool has_no_bearer_token(void *arg, uint32_t slot)
+{
+    const struct token_search *tokens = arg;
+    const struct store *store = tokens->search->selection->store;
+    struct grant grant;
+    slot_read(store, slot, &grant);
+    return spend_budget(tokens->search, COST_GRANT) &&
+           (grant.token_sha256.len == 0 || grant.binding.spiffe_id.len > 0 ||
+            !period_overlaps(period_of_grant(store, slot), tokens->window));
+}
+
+bool selection_finds_bearer_token(const struct selection *selection, struct slice scope, struct exposure_window window)
+{
+    struct token_search tokens = {selection->search, window};
+    tokens.search->selection = selection;
+    return !index_visit_scope(selection->store, scope, tokens.search->limit, has_no_bearer_token, &tokens);
+}

@@ -127,9 +127,9 @@ class Oracles:
             if write not in logged:
                 self.report(DURABILITY, f"the acknowledged write {write} is not in the audit log")
 
-    def check_precision(self, commands, events):
+    def check_precision(self, commands, events, token_points=()):
         """Checks that a check-only point or an exposure explains each unsuccessful command, and that each of those
-        exposures concerns access that the command covers."""
+        exposures concerns access that the command covers. The clients of `token_points` present bearer tokens."""
         summaries = {}
         for event in events:
             if event["type"] == "EVENT_EXPOSURE_OPENED":
@@ -151,6 +151,12 @@ class Oracles:
                 else:
                     exposure = self.exposures[summary["id"]]
                     is_related = any(self.is_exposed(access, exposure) for access in command.unenforced)
+                    # A point that has not confirmed the lock may have admitted the user with another user's token.
+                    is_related |= (
+                        exposure["kind"] == "EXPOSURE_UNCONFIRMED"
+                        and command.kind in ("lock", "offboard")
+                        and any(point.has_id(exposure["point"]) for point in token_points)
+                    )
                 if not is_related:
                     self.report(
                         PRECISION, f"{command} is {command.result} because of an unrelated exposure: {exposure}"

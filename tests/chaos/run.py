@@ -8,6 +8,7 @@ import threading
 import time
 import traceback
 
+from clients import ACCESS_BY_KIND
 from deployment import FullDeployment
 from faults import Faults
 from harness import WAIT_TIMEOUT_S, eventually
@@ -177,7 +178,8 @@ class Run:
         self.oracles.check_durability(self.acknowledged, events)
         self.oracles.check_watched_events(self.watcher.events, events)
         self.oracles.check_audit(self.accesses, events)
-        self.oracles.check_precision(self.unsuccessful, events)
+        token_points = [point for point in self.deployment.points if ACCESS_BY_KIND[point.kind].needs_token]
+        self.oracles.check_precision(self.unsuccessful, events, token_points)
         self.oracles.check_attestations(self.operations.deleted_pods, events)
         self.record_exposures(events)
         self.audited_revision = int(events[-1]["revision"])

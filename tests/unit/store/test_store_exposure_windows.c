@@ -236,6 +236,21 @@ Test(store_exposure_windows, E3_a_missed_confirmation_concerns_only_the_grants_s
     points_finish(store);
 }
 
+Test(store_exposure_windows, E3_a_missed_confirmation_concerns_any_presenter_of_a_bearer_token)
+{
+    uint64_t confirmed;
+    struct store *store = store_with_expired_grants(&confirmed);
+    struct command token = fixture_about(COMMAND_SET_TOKEN, 4, UNRELATED);
+    token.set_token.token_sha256 = key(4);
+    must_apply(store, token);
+    expect(is_enforced_unconfirmed(store, "user:dev1", confirmed), "the token's grant is outside the scope");
+    token = fixture_about(COMMAND_SET_TOKEN, 3, HELPER);
+    token.set_token.token_sha256 = key(3);
+    must_apply(store, token);
+    expect_not(is_enforced_unconfirmed(store, "user:dev2", confirmed));
+    points_finish(store);
+}
+
 Test(store_exposure_windows, E6_the_window_of_a_truncated_report_only_grows)
 {
     uint64_t confirmed;
