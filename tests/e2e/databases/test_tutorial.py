@@ -34,9 +34,8 @@ set -e
 mount --make-rprivate /
 ip link set lo up
 cp -a /etc "$0/etc" && rm -rf "$0/etc/postgresql" && mount --bind "$0/etc" /etc
-for place in /var/lib/postgresql /var/log /run /usr/local/bin; do mount -t tmpfs -o mode=755 lapse-test $place; done
-install -d -o postgres -g postgres /etc/postgresql /run/postgresql /var/log/postgresql
-chown postgres: /var/lib/postgresql
+for place in /var/lib /var/log /run /usr/local/bin; do mount -t tmpfs -o mode=755 lapse-test $place; done
+install -d -o postgres -g postgres /etc/postgresql /run/postgresql /var/log/postgresql /var/lib/postgresql
 exec "$@"
 """
 
@@ -129,8 +128,10 @@ class TutorialTest(unittest.TestCase):
             past = run("runuser", "-u", "postgres", "--", "psql", f"dbname=orders {way}", check=False, cwd="/").stderr
             self.assertRegex(past, "Peer authentication failed|pg_hba.conf rejects", way)
         self.assertIn("the servers are ready", reader.does("runuser -u lapse-proxy -- lapse proxy --check"))
+        run("install", "-d", "-o", "lapse-proxy", "/var/lib/lapse-proxy")  # The unit's StateDirectory.
         log = reader.begins("runuser -u lapse-proxy -- lapse proxy")
         eventually("the proxy is ready", lambda: " deciding " in log() and "ready to terminate sessions" in log())
+        self.assertTrue(os.listdir("/var/lib/lapse-proxy"))
 
     def connect_and_revoke(self):
         reader = self.reader

@@ -244,6 +244,7 @@ const char provisioner_config_example[] =
     "\n"
     "[point]\n"
     "id = orders-db\n"
+    "state-directory = /var/lib/lapse-provisioner\n"
     "\n"
     "# While a user has a grant for an action, their database account has the matching role.\n"
     "[database orders]\n"

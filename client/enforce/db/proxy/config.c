@@ -224,6 +224,7 @@ const char proxy_config_example[] =
     "\n"
     "[point]\n"
     "id = orders-db\n"
+    "state-directory = /var/lib/lapse-proxy\n"
     "\n"
     "[proxy]\n"
     "listen = 0.0.0.0:6432\n"
