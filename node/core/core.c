@@ -532,12 +532,18 @@ static lapse_result read_join(const struct core *core, struct members *joined, s
 /* Accepts the nodes in node.join as peers. A new node needs them because it has no members yet, and so does a node that
  * was down until all its known members were replaced. However, the nodes in node.join may have been removed since the
  * operator listed them, and only the other members have that information. A node with known members therefore first
- * gives those members time to connect. */
+ * gives those members time to connect.
+ *
+ * A node that is the only member, as after a restore, ignores node.join. The membership cannot have changed without it,
+ * and it would record the directory ids of nodes that wait to be added, and then treat those nodes as removed. */
 void core_join_housekeep(struct core *core)
 {
     struct members joined;
     const struct replica_member *members = NULL;
-    bool is_time = replica_members(core->replica, &members) == 0 || core->housekeeping_rounds >= JOIN_AFTER_ROUNDS;
+    const uint32_t n = replica_members(core->replica, &members);
+    if (n == 1 && members[0].id == core->config.node_id)
+        core->met_member = true; /* This also applies after it has added a node. */
+    bool is_time = n == 0 || core->housekeeping_rounds >= JOIN_AFTER_ROUNDS;
     if (core->met_member || core->has_joined || !is_time || !lapse_is_ok(read_join(core, &joined, NULL)))
         return;
     core->has_joined = true;

@@ -4,6 +4,7 @@
 
 import os
 import shutil
+import time
 import unittest
 
 from harness import LAPSED, Cluster, Node, eventually, grpc, free_ports, generated, refused, run
@@ -89,6 +90,22 @@ class Membership(unittest.TestCase):
             cluster.nodes.append(away.start())
             eventually("the node is ready", away.is_ready)
             cluster.assert_one_history()
+
+    def test_a_sole_member_adds_a_node_that_its_join_setting_names(self):
+        """This is the state after `run.sh restore`, whose restored node keeps its node.join."""
+        with Cluster(1) as cluster:
+            sole, fresh = cluster.nodes[0], self.newcomer(cluster, 2)
+            flags = sole.flags
+            sole.flags = lambda: [*flags(), f"--node-join=2=127.0.0.1:{fresh.peer_port}"]
+            sole.kill()
+            sole.start()
+            eventually("node 1 is ready", sole.is_ready)
+            fresh.start()
+            try:
+                time.sleep(12)  # A node with other members applies node.join after 10 s. Ignoring it causes no event.
+                self.add(cluster, fresh)
+            finally:
+                cluster.nodes.append(fresh)
 
     def test_a_removed_node_logs_its_removal_and_exits(self):
         with Cluster() as cluster:
