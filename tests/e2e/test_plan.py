@@ -149,7 +149,7 @@ class Plan(unittest.TestCase):
         for part in "node1", "stock-db", "..":
             self.plan("--remove", part, refused="has no agent, proxy or backup")
         for _ in range(2):
-            self.plan("--remove", "orders-db/", "--remove", "backup")
+            self.assertIn("retiring/orders-db/", self.plan("--remove", "orders-db/", "--remove", "backup"))
         files = self.files()
         self.assertRegex(files["plan.conf"], r"(?s)\ndatabases=db2.example.org/other\n.*\nbackup=\n")
         self.assertEqual(files["retiring/orders-db/host"], "db1.example.org")

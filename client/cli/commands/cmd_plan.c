@@ -206,6 +206,20 @@ static lapse_result write_all(const struct cli *cli, const struct plan *plan, st
     return lapse_is_ok(result) ? plan_write(dir, plan, error) : result;
 }
 
+static void print_retiring_parts(FILE *out, const char *dir)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/retiring", dir);
+    DIR *parts = opendir(path);
+    if (parts == NULL)
+        return;
+    for (const struct dirent *part = readdir(parts); part != NULL; part = readdir(parts))
+        if (part->d_name[0] != '.')
+            fprintf(out, "  retiring/%s/  run.sh will stop it, remove its role, and revoke its certificates\n",
+                    part->d_name);
+    (void)closedir(parts);
+}
+
 static void print_plan(FILE *out, const char *dir, const struct plan *plan)
 {
     char part[PLAN_PART_SIZE];
@@ -223,6 +237,7 @@ static void print_plan(FILE *out, const char *dir, const struct plan *plan)
     if (*plan->backup != '\0')
         fprintf(out, "  backup/  backups on %s; a program named copy-backups there copies them to another site\n",
                 plan->backup);
+    print_retiring_parts(out, dir);
     fprintf(out, "  prometheus.yml, lapse-alerts.yml  for your Prometheus\n\n");
     if (plan->nodes.n == 1)
         fprintf(out, "A single node tolerates no failure. Use three nodes in production.\n");

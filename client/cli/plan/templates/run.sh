@@ -93,7 +93,7 @@ has_failed() { [ -n "${remaining[$1]:-}" ]; }
 report_remaining() {
   local status=$? part
   [ ${#remaining[@]} -gt 0 ] || return 0
-  echo "run.sh: this work remains. Fix the causes, and run ./run.sh${resume:+ $resume} to complete it:" >&2
+  echo "run.sh: this work remains. Fix the causes, and run ./run.sh${resume:+ ${resume% }} to complete it:" >&2
   for part in "${!remaining[@]}"; do echo "  $part: ${remaining[$part]}"; done | sort -V >&2
   exit $((status == 0 ? 1 : status))
 }
@@ -364,6 +364,7 @@ step_nodes() {
 assign_role() {
   local words
   ! grep -qsxF "${role[$1]}" "$1/has-role" || return 0
+  announce "$1: assigning the role ${role[$1]}"
   read -ra words <<<"${role[$1]}"
   if ! lapse cluster roles set "spiffe://$domain/${principal[$1]}" "${words[@]}" --yes; then
     postpone "$1" "its role could not be assigned; see the error above"
