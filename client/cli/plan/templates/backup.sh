@@ -21,8 +21,16 @@ part=backup token=@TOKEN@ identity=spiffe://@DOMAIN@/workload/backup
 backups=/var/lib/lapse-backup
 units=(lapse-{,audit-}backup.{timer,service})
 
+# Uninstalls a copy program that was deleted from the plan, unless it was changed on this machine.
+remove_deleted_copy_program() {
+  [ ! -e copy-backups ] && cmp -s "$state/copy-backups.next" /etc/lapse/copy-backups || return 0
+  rm -f /etc/lapse/copy-backups "$state"/copy-backups{,.next}
+  echo "$part: copy-backups was removed, so the backups are no longer copied to another site"
+}
+
 step_prepare() {
   is_ours backup.env
+  remove_deleted_copy_program
   install_package lapse-server
   request backup $identity
 }
