@@ -4,6 +4,7 @@ The cases of Installation share one release, and run in the order of their names
 
 import base64
 import contextlib
+import copy
 import http.client
 import json
 import os
@@ -17,6 +18,7 @@ import tempfile
 import threading
 import time
 import unittest
+import unittest.mock
 import urllib.request
 
 import yaml
@@ -29,13 +31,20 @@ CHART = ROOT / "dist/helm/lapse"
 PODS = (1, 2, 3)
 AGENT_PORT = 7480
 EXIT_ONLY_DENIED = 7  # The exit code of a revocation that was confirmed by agents which cannot terminate sessions.
+NEVER = "0 0 29 2 *"
 VALUES = {
     "trustDomain": "example.org",
     "image": {"repository": "localhost/lapse-test-node", "tag": "1"},
     "antiAffinity": {"enabled": False},
     "storage": {"className": "local"},
     "config": {"raft": {"segment-bytes": 4194304}},
-    "backup": {"enabled": True, "keep": 1, "schedule": "0 0 29 2 *", "storage": {"className": "local"}},
+    "backup": {
+        "enabled": True,
+        "keep": 1,
+        "schedule": NEVER,
+        "auditSchedule": NEVER,
+        "storage": {"className": "local"},
+    },
     "agents": {
         "reports": {
             "namespace": "shop",
@@ -72,7 +81,8 @@ def host(pod):
 
 
 def status():
-    return json.loads(lapse("operator", "cluster", "status", "--voters=3", "--timeout=3m", "--output=json").stdout)
+    options = f"--voters={len(PODS)}", "--timeout=3m", "--output=json"
+    return json.loads(lapse("operator", "cluster", "status", *options).stdout)
 
 
 def node_ids():
@@ -178,6 +188,24 @@ def revoke(grant):
     return lapse("operator", "revoke", grant, "--reason=test", check=False)
 
 
+def run_audit_job():
+    """Runs the CronJob lapse-audit once. Returns the exit code of each container that ran."""
+    name = f"audit-{time.monotonic_ns()}"
+    kubectl("create", "job", name, "--from=cronjob/lapse-audit")
+    eventually("the job has finished", lambda: get("job", name).get("status", {}).get("conditions"))
+    (pod,) = get("pods", f"--selector=job-name={name}")["items"]
+    containers = pod["status"].get("initContainerStatuses", []) + pod["status"]["containerStatuses"]
+    return {
+        item["name"]: item["state"]["terminated"]["exitCode"] for item in containers if "terminated" in item["state"]
+    }
+
+
+def audit_confirmations():
+    """Returns, for each pod, the time at which an audit backup was last confirmed to its node, or 0."""
+    pages = (run("curl", "--fail", f"http://{host(pod)}:7402/metrics").stdout for pod in PODS)
+    return [float(re.search(r"^lapse_last_audit_backup_timestamp_seconds (.+)", page, re.M)[1]) for page in pages]
+
+
 class Load:
     """Writes and checks continuously while its `with` block runs. On exit, asserts that every acknowledged write is in
     the cluster and in the sidecar, and that every check had the correct result. A write may fail, and its outcome is
@@ -207,7 +235,9 @@ class Load:
 
     def _is_acknowledged(self, done, code=0):
         self.writes += done.returncode == code
-        self.failed_writes += done.returncode != code
+        if done.returncode != code:
+            self.failed_writes += 1
+            print(f"\n{done.args[1]} exited with {done.returncode}: {done.stderr[:200]}", flush=True)
         return done.returncode == code
 
     def _write(self):
@@ -285,6 +315,8 @@ class Rendering(unittest.TestCase):
             "service.ipFamilies={ipv6}": "ipFamilies",
             "commonLabels.team=1": "commonLabels",
             "backup.keep=0": "keep",
+            "backup.copy.image=busybox": "backup.copy lacks image or command",
+            "backup.copy.image=busybox,backup.copy.command={true},backup.copy.restartPolicy=Always": "restartPolicy",
             "image.repository=localhost:5000/lapse-node:1": "move it to image.tag",
             "tls.certManager.enabled=true": "issuerRef.name is not set",
             "config.node.id=1": "config.node",
@@ -310,9 +342,10 @@ class Rendering(unittest.TestCase):
 
         def pop_metadata(objects):
             """Removes and returns the metadata of all objects, and of the templates of jobs and pods."""
-            job = objects["CronJob", "lapse-backup"]["spec"]["jobTemplate"]
-            pod = objects["StatefulSet", "lapse"]["spec"]["template"]
-            items = {**objects, "job": job, "backup pod": job["spec"]["template"], "node pod": pod}
+            items = {**objects, "node pod": objects["StatefulSet", "lapse"]["spec"]["template"]}
+            for name in "backup", "audit":
+                job = objects["CronJob", f"lapse-{name}"]["spec"]["jobTemplate"]
+                items |= {f"{name} job": job, f"{name} pod": job["spec"]["template"]}
             return {name: item.pop("metadata") for name, item in items.items()}
 
         plain, labeled = render(*settings), render(*settings, **values)
@@ -322,6 +355,7 @@ class Rendering(unittest.TestCase):
         owners = {
             "node pod": ("podLabels", "podAnnotations"),
             "backup pod": ("backup.podLabels", "backup.podAnnotations"),
+            "audit pod": ("backup.podLabels", "backup.podAnnotations"),
             ("Service", "lapse"): ("service.labels", "service.annotations"),
         }
         for name in before:
@@ -402,7 +436,9 @@ class Installation(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.kubernetes = Kubernetes(DIRECTORY, [pathlib.Path(os.environ["LAPSE_IMAGES"], "images.tar")])
-        cls.kubernetes.create_volumes(12)
+        cls.kubernetes.create_volumes(18)
+        # The cases change these variables, which Rendering also uses.
+        cls.enterClassContext(unittest.mock.patch.multiple(__name__, VALUES=copy.deepcopy(VALUES), PODS=list(PODS)))
         os.environ.update(
             PATH=f"{BUILD}/client:{BUILD}/node:{os.environ['PATH']}",
             LAPSE_CA_FILE="pki/ca.pem",
@@ -444,6 +480,15 @@ class Installation(unittest.TestCase):
         done = lapse_nodes(*args, check=False)
         self.assertNotEqual(done.returncode, 0)
         self.assertIn(message, done.stdout + done.stderr)
+
+    def offsite(self):
+        return self.kubernetes.volume_path("offsite") / "backups"
+
+    def assert_copied(self, epoch, grant):
+        archive = self.offsite() / "audit" / epoch
+        run("lapse", "audit", "verify", archive, "--keys", archive / "keys")
+        evidence = run("lapse", "evidence", grant, "--export", archive, "--keys", archive / "keys", check=False)
+        self.assertIn(f"Evidence of grant {grant}\n  PENDING", evidence.stdout)
 
     def lose_volumes(self, *pods):
         """Kills the nodes, erases their volumes, and waits until the pods run again."""
@@ -644,7 +689,44 @@ class Installation(unittest.TestCase):
         self.assertIn(status()["cluster"], run("lapsed", "inspect", backup).stdout)
         Installation.backed_up_grants = set(Load.possible_states)
 
-    def test_11_lost_majority_creates_no_second_cluster(self):
+    def test_11_audit_backup_is_confirmed_only_after_its_verification_and_its_copy(self):
+        self.assertEqual(run_audit_job(), {"audit": 0})
+        self.assertEqual(audit_confirmations(), [0, 0, 0])
+
+        claim = {
+            "storageClassName": "local",
+            "accessModes": ["ReadWriteOnce"],
+            "resources": {"requests": {"storage": "1Gi"}},
+        }
+        offsite = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "offsite"}, "spec": claim}
+        kubectl("create", "--filename=-", input=json.dumps(offsite))
+        VALUES["backup"] |= {
+            "copy": {
+                "image": SANDBOX_IMAGE,
+                "command": ["/busybox", "cp", "-r", "/backups", "/offsite"],
+                "volumeMounts": [{"name": "offsite", "mountPath": "/offsite"}],
+            },
+            "extraVolumes": [{"name": "offsite", "persistentVolumeClaim": {"claimName": "offsite"}}],
+        }
+        helm("upgrade", "--set=backup.copy.command={/busybox,touch,/backups/changed}")
+        self.assertEqual(run_audit_job(), {"audit": 0, "copy": 1})
+        self.assertEqual(audit_confirmations(), [0, 0, 0])
+
+        helm("upgrade")
+        latest = self.kubernetes.volume_path("lapse-backups") / "audit/epoch-1/latest.jsonl.gz"
+        intact = latest.read_bytes()
+        latest.write_bytes(intact[: len(intact) // 2])
+        self.assertEqual(run_audit_job(), {"audit": 2})
+        self.assertEqual(audit_confirmations(), [0, 0, 0])
+        latest.write_bytes(intact)
+
+        Installation.audited_grant = request("web/audited").stdout.strip()
+        self.assertEqual(run_audit_job(), {"audit": 0, "copy": 0, "confirm": 0})
+        self.assertNotIn(0, audit_confirmations())
+        self.assert_copied("epoch-1", self.audited_grant)
+        self.assertEqual(len([path for path in self.offsite().iterdir() if path.is_file()]), 1, "the state's backup")
+
+    def test_12_lost_majority_creates_no_second_cluster(self):
         # Without a quorum, the sidecar denies all access. This also shows that Load detects a denied check.
         with self.assertRaisesRegex(AssertionError, "STALE"), Load(self):
             self.lose_volumes(1, 2)
@@ -658,7 +740,7 @@ class Installation(unittest.TestCase):
             await_empty_volume(pod)
             self.assertEqual(list(self.kubernetes.volume_path(f"data-lapse-{pod}").iterdir()), [])
 
-    def test_12_backup_is_restored(self):
+    def test_13_backup_is_restored(self):
         backup = re.search(r"/backups/[\w.-]*\w", kubectl("logs", "job/second").stdout)[0]
         last_id = int(get("configmap", "lapse-state")["data"]["last-id"])
         ids = {pod: last_id + pod for pod in PODS}
@@ -690,6 +772,39 @@ class Installation(unittest.TestCase):
         self.assertEqual(Load.find_lost_writes(), dict.fromkeys(later_grants))
         eventually("the sidecar follows the restored cluster", lambda: check("web/granted")["permit"])
         self.assertFalse(check("web/revoked")["permit"])
+
+    def test_14_cluster_grows_to_five_nodes_under_load(self):
+        Load.possible_states.clear()  # The restore has lost some of these grants.
+        before = node_ids()
+        added = {pod: max(before.values()) + pod - 3 for pod in (4, 5)}
+        for id in added.values():
+            issue_secret(f"lapse-node-{id}", f"lapse/node/{id}")
+        VALUES["replicaCount"] = 5
+
+        def is_revocation_confirmed():
+            grant = request("web/probe").stdout.strip()
+            lapse("oncall", "approve", grant)
+            return revoke(grant).returncode == EXIT_ONLY_DENIED
+
+        eventually("the leases from before the restore have expired", is_revocation_confirmed)
+        with Load(self):
+            helm("upgrade")
+            for pod in added:
+                lapse_nodes("replace", pod)
+            PODS.extend(added)
+        self.assertEqual(node_ids(), before | added)
+        self.assertIn("cannot lower replicaCount", helm("upgrade", "--set=replicaCount=3", check=False).stderr)
+
+    def test_15_scheduled_audit_backup_keeps_the_records_from_before_the_restore(self):
+        grant = request("web/restored").stdout.strip()
+        self.assertEqual(audit_confirmations(), [0] * 5)
+        helm("upgrade", "--set=backup.auditSchedule=* * * * *")
+        eventually("the backup is confirmed to all nodes", lambda: 0 not in audit_confirmations())
+        helm("upgrade")
+        eventually("no job is copying", lambda: not get("cronjob", "lapse-audit")["status"].get("active"))
+        (epoch,) = {path.name for path in (self.offsite() / "audit").iterdir()} - {"epoch-1"}
+        self.assert_copied(epoch, grant)
+        self.assert_copied("epoch-1", self.audited_grant)
 
 
 if __name__ == "__main__":

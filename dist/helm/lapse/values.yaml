@@ -97,12 +97,21 @@ extraInitContainers: []
 # A pod counts as unavailable while one of these containers is not ready, which blocks upgrades and evictions.
 extraContainers: []
 
-# A CronJob that writes backups to the volume RELEASE-backups. It reads the certificate of workload/backup from the Secret RELEASE-backup.
+# Two CronJobs that write to the volume RELEASE-backups. They read the certificate of workload/backup from the Secret RELEASE-backup.
 backup:
   enabled: false
+  # The schedule of RELEASE-backup, which saves the cluster's state, and the number of its backups to keep.
   schedule: "17 2 * * *"
-  # The number of backups to keep.
   keep: 14
+  # The schedule of RELEASE-audit, which saves the audit log. LapseAuditBackupOld assumes an interval below 30 minutes.
+  auditSchedule: "*/5 * * * *"
+  # A container that copies /backups to another site after each audit backup, and exits with 0 only if the copy is complete.
+  # The nodes delete no audit record without it. It needs `image` and `command`, and can write only to /tmp and its own volumes.
+  copy: {}
+  # The volumes that copy.volumeMounts refers to.
+  extraVolumes: []
+  # The service account of the jobs, for example for a cloud provider's workload identity.
+  serviceAccountName: ""
   storage:
     size: 10Gi
     className: ""

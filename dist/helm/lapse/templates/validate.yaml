@@ -30,6 +30,14 @@
 {{- if lt $replicas $installed }}
 {{- fail (printf "cannot lower replicaCount to %d, because the deleted pods would still count toward the quorum: set it to %d" $replicas $installed) }}
 {{- end }}
+{{- with .Values.backup.copy }}
+{{- if not (and .image .command) }}
+{{- fail "backup.copy lacks image or command: set both, because the nodes may delete audit records after this container has succeeded" }}
+{{- end }}
+{{- if .restartPolicy }}
+{{- fail "backup.copy.restartPolicy cannot be set, because the job would confirm the copy before it is complete" }}
+{{- end }}
+{{- end }}
 {{- with .Values.config.node }}
 {{- fail "config.node cannot be set, because the chart and lapse-nodes manage the node ID, the data directory and the join list" }}
 {{- end }}
