@@ -140,6 +140,7 @@ admin <<'END'
 lapse cluster roles set user:oncall operator
 lapse cluster roles set user:operator --remove --cert pki/oncall-new.pem --key pki/oncall-new.key
 END
+! admin <<<'./run.sh restore survivor' || die "a running cluster was restored because its status was denied"
 runbook $incidents "All operators are locked out" | admin
 runbook $restore "Review and open the cluster" | admin
 resolve_exposures

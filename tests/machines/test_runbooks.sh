@@ -4,8 +4,8 @@
 # Runs the commands of the runbooks in docs/operations/ unchanged on Debian machines (tests/machines/machines.sh).
 # Meanwhile, one user works in a database, five agents check that user's access to a web service, and other grants are
 # issued and revoked. DIR has the packages (default: build-packages, the output of scripts/package). OLD has the
-# packages of the previous release, which are upgraded (default: DIR). The script requires root, and takes ten minutes
-# or more.
+# packages of the previous release, which are upgraded (default: DIR). The script requires root, and takes about
+# twenty minutes.
 
 # shellcheck disable=SC2016 # Other shells expand these variables.
 set -euo pipefail
@@ -186,7 +186,7 @@ set -- pki/before/agent-web1.*
 END
 }
 
-# The latest backup is from before the replacement of node 2, so the restored cluster has other nodes than the plan.
+# Node 2 was replaced, so the node IDs have a gap. The offboarding of dev1 is only in the backup of the audit log.
 restore_cluster() {
   local page=docs/operations/restore.md node id
   say "a majority is lost"
@@ -329,7 +329,10 @@ while_revoking follow replace-node.md "Add nodes"
 in_plan <<<'lapse cluster status --voters 5'
 while_revoking remove_agent
 
-follow users.md "Remove a user"
+# These agents only check requests, so the offboarding reports that sessions may remain there.
+follow users.md "Remove a user" && status=0 || status=$?
+[ "$status" = 7 ] || die "the offboarding has exited with $status"
+printed 'agent-web.* only checks access'
 on_machine db1 <<'END' || die "dev1 still works in the database"
 cd /
 sessions=$(runuser -u postgres -- psql -XAtc "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'lapse:%'")

@@ -35,36 +35,40 @@ step_prepare() {
   request backup $identity
 }
 
-run_now() { systemctl restart "$1" || die_with_log "$1"; }
-
-# schedule UNIT: enables a timer. A service that is new or has new settings runs at once, so that errors are reported.
-schedule() {
-  if is_new backup.env || ! systemctl is-enabled --quiet "$1.timer"; then run_now "$1"; fi
-  systemctl enable --quiet --now "$1.timer"
-}
-
-install_copy_program() {
-  [ -e copy-backups ] && is_new copy-backups || return 0
-  install_file copy-backups /etc/lapse/copy-backups 755
-  run_now lapse-audit-backup
-  remember copy-backups
+# run_once SERVICE: runs a service unless it has succeeded with the current settings, so that errors are reported now.
+run_once() {
+  [ ! -e "$state/$1.succeeded" ] || return 0
+  systemctl reset-failed "$1" &>/dev/null || true # Resets the limit on the number of starts.
+  systemctl restart "$1" || die_with_log "$1"
+  touch "$state/$1.succeeded"
 }
 
 step_start() {
-  install_ca_file
-  install_certificate backup lapse-backup $identity
-  install_file backup.env /etc/lapse/backup.env
-  schedule lapse-backup
+  local service services=(lapse-backup)
   if systemctl cat lapse-audit-backup.timer &>/dev/null; then
-    install_copy_program
-    schedule lapse-audit-backup
+    services+=(lapse-audit-backup)
   else
     echo "$part on $HOSTNAME: warning: the audit log is not backed up; upgrade lapse-server, and run run.sh again" >&2
   fi
+  install_ca_file
+  install_certificate backup lapse-backup $identity
+  ! is_new backup.env || rm -f "$state"/*.succeeded
+  install_file backup.env /etc/lapse/backup.env
   remember backup.env
+  if [ -e copy-backups ] && is_new copy-backups; then
+    rm -f "$state/lapse-audit-backup.succeeded"
+    install_file copy-backups /etc/lapse/copy-backups 755
+    remember copy-backups
+  fi
+  systemctl enable --quiet --now "${services[@]/%/.timer}"
+  for service in "${services[@]}"; do run_once "$service"; done
 }
 
-step_stop() { disable "${units[@]}"; }
+step_stop() {
+  rm -f "$state"/*.succeeded
+  disable "${units[@]}"
+}
+
 step_remove() { uninstall backup backup.env "${units[@]}"; }
 
 # The owner reads the files, so that a symbolic link cannot expose a file of root.

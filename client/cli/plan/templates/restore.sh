@@ -145,6 +145,16 @@ print_review() {
   echo "Then run: ./run.sh open${unstopped:+ --old-nodes-stopped}"
 }
 
+# The status alone is not sufficient, because it also fails if the operator's certificate or role has expired.
+may_have_quorum() {
+  local id n_running=0
+  ! lapse cluster status --timeout 5s &>/dev/null || return 0
+  for id in "${node_ids[@]}"; do
+    ! time_limit=30 at "node$id" systemctl is-active --quiet lapsed </dev/null || n_running=$((n_running + 1))
+  done
+  ((2 * n_running > ${#node_ids[@]}))
+}
+
 restore_cluster() {
   local source=${1:-} checksum='' flag flags='' seed at_seed exports warnings=() files=()
   if [[ " survivor ${backup:+backup} ${node_ids[*]/#/node} " != *" $source "* || -z $source ]]; then
@@ -159,8 +169,8 @@ restore_cluster() {
     esac
   done
   resume="restore $*"
-  if [ ! -e restore/seed ] && lapse cluster status --timeout 5s &>/dev/null; then
-    die "the cluster has a quorum, so nothing was changed; to restore it anyway, first stop lapsed on all nodes"
+  if [ ! -e restore/seed ] && may_have_quorum; then
+    die "a majority of the nodes is running, so nothing was changed; to restore anyway, first stop lapsed on them"
   fi
   if ! grep -qsxF "$source$flags$checksum" restore/arguments; then
     rm -rf restore
