@@ -91,6 +91,7 @@ grep -q '400M' "$work/printed"
 on_machine lapse1 <<<'rm /var/lib/lapse/core.1234'
 admin <<<"${steps[1]}"
 until_true ready lapse1
+on_machine lapse1 <<<'mount -o remount,size=2g /var/lib/lapse' # A restore also keeps the old data.
 
 say "Clocks are wrong"
 for node in lapse1 lapse2 lapse3; do

@@ -145,10 +145,10 @@ print_review() {
   echo "Then run: ./run.sh open${unstopped:+ --old-nodes-stopped}"
 }
 
-# The status alone is not sufficient, because it also fails if the operator's certificate or role has expired.
+# has_quorum alone is not sufficient, because it also fails if the operator's certificate or role has expired.
 may_have_quorum() {
   local id n_running=0
-  ! lapse cluster status --timeout 5s &>/dev/null || return 0
+  ! has_quorum 5s 2>/dev/null || return 0
   for id in "${node_ids[@]}"; do
     ! time_limit=30 at "node$id" systemctl is-active --quiet lapsed </dev/null || n_running=$((n_running + 1))
   done

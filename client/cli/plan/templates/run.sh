@@ -275,10 +275,13 @@ wait_for_voters() {
   return 1
 }
 
+# has_quorum TIMEOUT: makes a linearizable read, because a node also reports its status without a quorum.
+has_quorum() { lapse locks --timeout "$1" >/dev/null; }
+
 # Sets `status` to the output of `lapse cluster status`, which is_member and has_failed_node read.
 read_status() {
-  status=$(lapse cluster status --timeout "${LAPSE_TIMEOUT:-1m}") && return
-  postpone cluster "no node is available; check the client port (7400) from here, and the next port between the nodes"
+  has_quorum "${LAPSE_TIMEOUT:-1m}" && status=$(lapse cluster status) && return
+  postpone cluster "it has no quorum; check the client port (7400) from here, and the next port between the nodes"
   return 1
 }
 is_member() { grep -q "^$1 " <<<"$status"; }
