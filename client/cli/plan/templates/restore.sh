@@ -81,6 +81,8 @@ prepare_nodes() {
     [ "node$id" = "$seed" ] || grep -qE "^join *=(.*[ ,])?${seed#node}=" "node$id/lapsed.conf" ||
       sed -i "/^join *=/d; /^\[node\]/a join = ${seed#node}=${peer[$seed]}" "node$id/lapsed.conf"
   done
+  # The seed must not accept a node before it is added, or it would record that node as a former member.
+  sed -i 's/^join *=.*/join =/' "$seed/lapsed.conf"
   # The other parts are left to `open`, because they must not delay the restore.
   local parts=("${parts[@]:0:${#node_ids[@]}}") certificates=("${certificates[@]:0:2*${#node_ids[@]}}")
   step_prepare
