@@ -59,6 +59,7 @@ def restart(run, members, build):
     for member in members:
         with run.faults.stop(member):
             select_release(member, build)
+        run.oracles.count("faults")
         if member.kind == "node":
             run.deployment.cluster.lapse("operator", "cluster", "status", "--voters", 3)
         else:
