@@ -120,7 +120,7 @@ say "A majority is gone: from a node that is left"
 machine_kill lapse2
 machine_kill lapse3
 runbook $incidents "A majority is gone" | admin | tee "$work/printed"
-[ "$(grep -c unreachable "$work/printed")" = 2 ] || die "the status does not show the lost nodes"
+[ "$(grep -cE 'voter +unreachable' "$work/printed")" = 2 ] || die "the status does not show the lost nodes"
 runbook $restore "Restore from a surviving node" | admin
 ! admin <<<./run.sh || die "run.sh has continued although the restore awaits its review"
 ! runbook $restore "Review and open the cluster" | admin || die "it opened although old nodes may be running"
